@@ -164,8 +164,10 @@ failover: build-tools ## [4 h] Set up two hosts with DRBD or shared disks, and b
 	$(if $(findstring Upgrade,$(DISKS)),$(MAKE) build/failover-0.3.0)
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestFailoverWith($(DISKS))$$/($(SCENARIOS)|Records)' ./test/system/failover
 
-build/failover-0.3.0:
-	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git clone -q . "$$source"; git -C "$$source" checkout -q b3078b1; \
+build/failover-0.3.0: COMMIT := b3078b1
+build/failover-0.4.0: COMMIT := 9b47b4c8
+build/failover-0.3.0 build/failover-0.4.0:
+	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git clone -q . "$$source"; git -C "$$source" checkout -q $(COMMIT); \
 	$(MAKE) -C "$$source" release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'; mkdir -p $(@D); mv "$$source/build/failover" $@
 
 .PHONY: migrate
@@ -186,7 +188,7 @@ switch: build-tools build/failover-0.3.0 ## [8 min] Upgrade a router, a host and
 # Debian 12's OpenZFS must not send the encrypted volume.
 .PHONY: years
 years: export TARN_IMAGE := trixie
-years: build-tools build/failover-0.3.0 ## [15 min] Take a database under load from 0.3.0 through a migration, a promotion and a restore, by the manual
+years: build-tools build/failover-$(or $(TARN_FROM),0.3.0) ## [15 min] Take a database under load from 0.3.0 (or TARN_FROM=0.4.0) through a migration, a promotion and a restore, by the manual
 	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestYears$$' ./test/system/years
 
@@ -354,7 +356,7 @@ bench: build-bench ## [2 h] Benchmark RPCs against bare commands in a VM; writes
 	hack/vm/run --cached --cpus 1 --memory 8192 --disk 8G --timeout 10800 $(VM_FLAGS) -- bin/bench $(BENCH_FLAGS)
 
 .PHONY: bench-beside
-bench-beside: bin/tarn-0.3.0 ## [35 min] Fail if a call or an idle minute costs more than with version 0.3.0; writes build/bench-beside.json
+bench-beside: bin/tarn-0.4.0 ## [35 min] Fail if a call or an idle minute costs more than with version 0.4.0; writes build/bench-beside.json
 	$(MAKE) bench VM_FLAGS='--emulate --slow-time $(VM_FLAGS)' BENCH_FLAGS='-beside $< -out build/bench-beside.json $(BENCH_FLAGS)'
 
 .PHONY: compare

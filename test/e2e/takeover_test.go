@@ -16,8 +16,8 @@ import (
 // foreignBackstore is where `targetcli /backstores/block create` puts a disk.
 const foreignBackstore = "/sys/kernel/config/target/core/iblock_7/pvc-1"
 
-// takeover runs the host's commands of docs/migrating.md for one volume of another driver.
-type takeover struct {
+// adoption runs the host's commands of docs/migrating.md for one volume of another driver.
+type adoption struct {
 	t       *testing.T
 	kind    kind
 	dataset string
@@ -27,13 +27,14 @@ func TestTakeoverFromAnotherDriver(t *testing.T) {
 	t.Cleanup(func() { realhost.Sh(t, "rm", "-f", "/etc/exports.d/zfs.exports", "/etc/exports.d/zfs.exports.lock") }) // from sharenfs
 	for _, k := range kinds[:2] {
 		t.Run(k.name, func(t *testing.T) {
-			o := takeover{t, k, host.Pool.Name + "/k8s/pvc-1"}
+			o := adoption{t, k, host.Pool.Name + "/k8s/pvc-1"}
 			o.provision()
-			o.follow("prepare")
 			if out, err := host.Daemon.Command(deadline(t), "adopt", o.dataset, "--protocol", k.protocol()); err == nil {
 				t.Fatalf("the volume was adopted while the other driver exports it: %s", out)
 			}
-			o.follow("take-over-a-volume")
+			if out := o.follow("adopt-any-dataset"); !strings.Contains(out, "volumeName: pvc-1") || strings.Count(out, "storageClassName: tarn-nfs") != 2 {
+				t.Errorf("the manifests are:\n%s", out)
+			}
 
 			l := newTestVolume(t, k, "pvc-1", "p/pvc-1", map[string]string{"protocol": k.protocol()})
 			l.up()
@@ -41,22 +42,20 @@ func TestTakeoverFromAnotherDriver(t *testing.T) {
 			writeFile(t, l.data(), "data")
 			l.stopPod()
 
-			o.follow("roll-back")
+			realhost.Unmounting(t, "zfs", "rename", l.datasetName(), o.dataset)
 			if _, isListed := inventory(t)[l.id]; isListed {
 				t.Error("Tarn still lists the volume")
 			}
 			l.remove() // a late deletion must not reach the dataset
 			o.whileMounted(func(dir string) { o.wantFiles(dir, "data", "kept") })
-			realhost.Sh(t, "zfs", "rollback", o.dataset+"@before-tarn")
-			o.whileMounted(func(dir string) { o.wantFiles(dir, "kept") })
 		})
 	}
 }
 
-func (o takeover) isDisk() bool { return o.kind.protocol() != "nfs" }
+func (o adoption) isDisk() bool { return o.kind.protocol() != "nfs" }
 
 // provision creates and exports the volume as democratic-csi does.
-func (o takeover) provision() {
+func (o adoption) provision() {
 	t := o.t
 	t.Cleanup(func() { realhost.Unmounting(t, "zfs", "destroy", "-r", filepath.Dir(o.dataset)) })
 	if o.isDisk() {
@@ -76,32 +75,25 @@ func (o takeover) provision() {
 	}
 }
 
-// follow omits kubectl, and the block for the other protocol. Guests lack targetcli, so it removes the backstore itself.
-func (o takeover) follow(heading string) {
+// follow returns the output of the last command. For a disk, it removes the backstore instead of the share.
+func (o adoption) follow(heading string) (out string) {
 	t := o.t
 	text := string(must[[]byte](t, "read the page")(os.ReadFile("../../docs/migrating.md")))
 	page := markdown.Parse(strings.NewReplacer("tank/", host.Pool.Name+"/", "--protocol nfs", "--protocol "+o.kind.protocol()).Replace(text))
-	for _, block := range page.Section(heading) {
-		if block.Language != "console" || o.isDisk() && strings.Contains(block.Text, "sharenfs") {
-			continue
-		}
-		for line := range strings.Lines(block.Text) {
-			switch words := strings.Fields(line); words[0] {
-			case "kubectl":
-			case "targetcli":
-				if o.isDisk() && words[1] == "/backstores/block" {
-					realhost.Sh(t, "rmdir", foreignBackstore, filepath.Dir(foreignBackstore))
-				}
-			case "tarn":
-				tarn(t, words[1:]...)
-			default:
-				realhost.Unmounting(t, words[0], words[1:]...)
-			}
+	if o.isDisk() {
+		realhost.Sh(t, "rmdir", foreignBackstore, filepath.Dir(foreignBackstore))
+	}
+	for line := range strings.Lines(page.Section(heading)[0].Text) {
+		if words := strings.Fields(line); words[0] == "tarn" {
+			out = tarn(t, words[1:]...)
+		} else if !o.isDisk() {
+			realhost.Unmounting(t, words[0], words[1:]...)
 		}
 	}
+	return out
 }
 
-func (o takeover) whileMounted(use func(dir string)) {
+func (o adoption) whileMounted(use func(dir string)) {
 	if !o.isDisk() {
 		use(strings.TrimSpace(realhost.Sh(o.t, "zfs", "get", "-Ho", "value", "mountpoint", o.dataset)))
 		return
@@ -113,7 +105,7 @@ func (o takeover) whileMounted(use func(dir string)) {
 }
 
 // wantFiles expects exactly the given files, each of which holds its name.
-func (o takeover) wantFiles(dir string, want ...string) {
+func (o adoption) wantFiles(dir string, want ...string) {
 	o.t.Helper()
 	var got []string
 	for _, entry := range must[[]os.DirEntry](o.t, "list the volume")(os.ReadDir(dir)) {

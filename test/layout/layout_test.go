@@ -25,7 +25,7 @@ var layers = [][]string{
 
 	// The kubectl plugin, and its other end in a pod.
 	{"pkg/plugin/cli"},
-	{"pkg/plugin/describe"},
+	{"pkg/plugin/describe", "pkg/plugin/importer"},
 	{"pkg/plugin/apply", "pkg/plugin/install", "pkg/plugin/viewer", "pkg/ui"},
 	{"pkg/plugin/kubectl", "pkg/plugin/unpack", "pkg/remote", "pkg/ui/tunnel"},
 
@@ -62,7 +62,7 @@ var layers = [][]string{
 	{"pkg/status"},
 
 	// Services, which hold the policy.
-	{"pkg/backup/detached", "pkg/rebind/source"},
+	{"pkg/backup/detached", "pkg/rebind/source", "pkg/takeover/mover"},
 	{"pkg/backup"},
 	{"pkg/backup/capture", "pkg/backup/restore", "pkg/browse"},
 	{"pkg/backup/incremental"},
@@ -91,7 +91,7 @@ var layers = [][]string{
 
 	// Access to the host.
 	{"pkg/attach/native", "pkg/attach/nfs/forward"},
-	{"pkg/attach/iscsi", "pkg/attach/nfs", "pkg/attach/nvme", "pkg/export/lio", "pkg/export/nfsd", "pkg/export/nvmet", "pkg/export/offline", "pkg/local/fence"},
+	{"pkg/attach/iscsi", "pkg/attach/nfs", "pkg/attach/nvme", "pkg/export/lio", "pkg/export/nfsd", "pkg/export/nvmet", "pkg/export/offline", "pkg/local/fence", "pkg/takeover/oldtarget"},
 	{"pkg/attach", "pkg/attach/iscsi/redirect", "pkg/attach/nvme/handshake", "pkg/backup/restic", "pkg/blockdev", "pkg/export", "pkg/export/configfs", "pkg/export/nfsd/nfsconf", "pkg/export/nvmet/gate", "pkg/export/zvol", "pkg/kms", "pkg/kms/provider", "pkg/local/grant", "pkg/local/zfsmount", "pkg/zfs"},
 	{"pkg/backup/segmentfs", "pkg/mount", "pkg/zfs/sendstream"},
 	{"pkg/blockdev/mapper", "pkg/mount/direct"},
@@ -100,7 +100,7 @@ var layers = [][]string{
 
 	// Shared types and helpers.
 	{"pkg/auth/grpctls"},
-	{"pkg/auth/certs", "pkg/auth/chap", "pkg/backup/secrets", "pkg/backup/segment", "pkg/config/label"},
+	{"pkg/auth/certs", "pkg/auth/chap", "pkg/backup/secrets", "pkg/backup/segment", "pkg/config/label", "pkg/takeover"},
 	{"pkg/directory", "pkg/retention", "pkg/volume"},
 	{"pkg/base/admin", "pkg/base/atomicfile", "pkg/base/hostroot", "pkg/base/input", "pkg/base/limit", "pkg/base/lock", "pkg/base/op", "pkg/base/run"},
 	{"pkg/base/failpoint", "pkg/base/fault", "pkg/base/lazy", "pkg/base/logtail", "pkg/base/quiet", "pkg/base/retry", "pkg/base/nosignal", "pkg/base/shell", "pkg/base/smallfile", "pkg/base/version"},

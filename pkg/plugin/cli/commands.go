@@ -83,6 +83,8 @@ var commands = []command{
 		passed: "as full storage-class", own: "apply", traits: live, run: (*call).clone},
 	{path: "protect", operands: "[CLAIM...]", short: "Show or set the snapshots, backups and rebind of volumes",
 		passed: "all snapshots backup backups rebind local-access" + formats, scope: givenNamespace, traits: live},
+	{path: "import", operands: "[CLAIM...]", short: "Take over claims from democratic-csi or zfs-localpv, without copying",
+		passed: "host/import", own: "from-class storage-class/import dry-run leave-snapshots undo finish", scope: givenNamespace, traits: needsRemote, run: (*call).importClaims},
 	{path: "backup password", short: "Print a random password for a new repository", traits: inOldRouter},
 	{path: "backup init", short: "Create the repository of a target", passed: "target host" + formats},
 	{path: "backup run", operands: "[CLAIM...]", short: "Back up volumes now", passed: "target host" + formats, scope: givenNamespace, traits: live},

@@ -108,7 +108,10 @@ func group(name, short string) *cobra.Command {
 func (c command) build(name string, signals chan<- os.Signal) *cobra.Command {
 	built := &cobra.Command{Use: strings.TrimSpace(name + " " + c.operands), Short: c.short, Args: c.checkOperands, ValidArgsFunction: c.completeOperand}
 	if c.isVolume(0) {
-		built.Long = c.short + ".\n\nCLAIM is NAME, pvc/NAME or NAMESPACE/NAME. A volume's ID, its UUID and pv/NAME work too."
+		built.Long = c.short + ".\n\nCLAIM is NAME, pvc/NAME or NAMESPACE/NAME."
+		if c.path != "import" {
+			built.Long += " A volume's ID, its UUID and pv/NAME work too."
+		}
 	}
 	bindFlags(built.Flags(), c.passed, map[string][]string{PassedAnnotation: {"true"}})
 	bindFlags(built.Flags(), c.own, nil)

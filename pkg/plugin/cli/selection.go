@@ -27,7 +27,7 @@ func (c *call) checkSelection() error {
 		return errors.New("this command cannot select a whole namespace: name the claims, or pass -A instead of -n")
 	case c.scope == onlyAll && !everywhere:
 		return errors.New("nothing is selected: name the claims, or pass -A")
-	case c.scope == givenNamespace && !everywhere && !hasNamespace:
+	case c.scope == givenNamespace && !everywhere && !hasNamespace && c.flag("from-class") == "":
 		return errors.New("nothing is selected: name the claims, or pass -n NAMESPACE or -A")
 	}
 	return nil

@@ -103,13 +103,10 @@ func (r *Report) addPods(ctx context.Context, c *kubectl.Client, claim kubectl.C
 	r.lacksPods = !r.wasRead(err)
 	names := map[string]string{}
 	for _, p := range pods {
-		for _, v := range p.Spec.Volumes {
-			if v.PersistentVolumeClaim.ClaimName == claim.Name || v.Ephemeral != nil && p.Name+"-"+v.Name == claim.Name {
-				// The kubelet creates the sandbox only after it has mounted all volumes.
-				r.Pods = append(r.Pods, pod{p.Name, p.Spec.NodeName, p.Status.Phase, p.Status.Conditions.Has("PodReadyToStartContainers")})
-				names[p.UID] = "pod/" + p.Name
-				break
-			}
+		if p.Uses(claim.Name) {
+			// The kubelet creates the sandbox only after it has mounted all volumes.
+			r.Pods = append(r.Pods, pod{p.Name, p.Spec.NodeName, p.Status.Phase, p.Status.Conditions.Has("PodReadyToStartContainers")})
+			names[p.UID] = "pod/" + p.Name
 		}
 	}
 	return names

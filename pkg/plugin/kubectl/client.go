@@ -45,7 +45,7 @@ func (c *Client) Pin(ctx context.Context) (string, error) {
 			Context struct{ Namespace string }
 		}
 	}
-	if err := c.decode(ctx, &config, "config", "view", "--output=json"); err != nil {
+	if err := Decode(ctx, c, &config, "config", "view", "--output=json"); err != nil {
 		return "", fmt.Errorf("cannot read the kubeconfig: %w", err)
 	}
 	if c.Context = cmp.Or(c.Context, config.Current); c.Context == "" {
@@ -89,7 +89,13 @@ func (c *Client) Output(ctx context.Context, stdin io.Reader, args ...string) ([
 	return out.Bytes(), err
 }
 
-func (c *Client) decode(ctx context.Context, into any, args ...string) error {
+// Caller makes short calls of kubectl. *Client implements it.
+type Caller interface {
+	Output(ctx context.Context, stdin io.Reader, args ...string) ([]byte, error)
+}
+
+// Decode parses the JSON output of a call. It leaves into unchanged if there is no output.
+func Decode(ctx context.Context, c Caller, into any, args ...string) error {
 	out, err := c.Output(ctx, nil, args...)
 	if err != nil || len(bytes.TrimSpace(out)) == 0 {
 		return err
@@ -98,20 +104,20 @@ func (c *Client) decode(ctx context.Context, into any, args ...string) error {
 }
 
 // Get returns an object, or nil if it does not exist. namespace is empty for an object of the whole cluster.
-func Get[T Object](ctx context.Context, c *Client, namespace, name string) (*T, error) {
+func Get[T Object](ctx context.Context, c Caller, namespace, name string) (*T, error) {
 	var kind T
 	var found *T
-	if err := c.decode(ctx, &found, "get", kind.resource(), "--namespace="+namespace, "--output=json", "--ignore-not-found", "--", name); err != nil {
+	if err := Decode(ctx, c, &found, "get", kind.resource(), "--namespace="+namespace, "--output=json", "--ignore-not-found", "--", name); err != nil {
 		return nil, fmt.Errorf("cannot get %s %s: %w", kind.resource(), name, err)
 	}
 	return found, nil
 }
 
 // List returns the objects of a namespace, or objects of the whole cluster. flags can hold selectors.
-func List[T Object](ctx context.Context, c *Client, namespace string, flags ...string) ([]T, error) {
+func List[T Object](ctx context.Context, c Caller, namespace string, flags ...string) ([]T, error) {
 	var kind T
 	var list struct{ Items []T }
-	if err := c.decode(ctx, &list, append([]string{"get", kind.resource(), "--namespace=" + namespace, "--output=json"}, flags...)...); err != nil {
+	if err := Decode(ctx, c, &list, append([]string{"get", kind.resource(), "--namespace=" + namespace, "--output=json"}, flags...)...); err != nil {
 		return nil, fmt.Errorf("cannot list %s: %w", kind.resource(), err)
 	}
 	return list.Items, nil

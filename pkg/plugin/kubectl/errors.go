@@ -35,6 +35,15 @@ func IsForbidden(err error) bool {
 	return mentions(err, "(Forbidden)") || mentions(err, " is forbidden")
 }
 
+// LacksResource reports whether a call has failed because the cluster has no such kind of object.
+func LacksResource(err error) bool { return mentions(err, "doesn't have a resource type") }
+
+// IsExisting reports whether an object could not be created because its name is taken.
+func IsExisting(err error) bool { return mentions(err, "(AlreadyExists)") }
+
+// IsConflict reports whether a change has failed because the object has changed since it was read.
+func IsConflict(err error) bool { return mentions(err, "(Conflict)") }
+
 // LacksRemote reports whether an exec has failed because the pod's Tarn has no `tarn remote`.
 func LacksRemote(err error) bool { return mentions(err, noRemote) }
 

@@ -12,6 +12,9 @@ type Object interface{ resource() string }
 type Meta struct {
 	Name, Namespace, UID, DeletionTimestamp string
 	Labels, Annotations                     map[string]string
+	ResourceVersion                         string
+	Finalizers                              []string
+	OwnerReferences                         []Fields
 }
 
 // IsDeleted reports whether the deletion of the object has begun.
@@ -31,8 +34,12 @@ func (c Conditions) Has(name string) bool { return slices.Contains(c, Condition{
 
 // Claim is a PersistentVolumeClaim.
 type Claim struct {
-	Meta   `json:"metadata"`
-	Spec   struct{ StorageClassName, VolumeName string }
+	Meta `json:"metadata"`
+	Spec struct {
+		StorageClassName, VolumeName string
+		AccessModes                  []string
+		Resources                    struct{ Requests, Limits map[string]string }
+	}
 	Status struct{ Phase string }
 }
 
@@ -44,8 +51,18 @@ type Volume struct {
 	Spec struct {
 		StorageClassName string
 		ClaimRef         Reference
-		CSI              struct{ Driver, VolumeHandle string }
+		CSI              struct {
+			Driver, VolumeHandle string
+			VolumeAttributes     map[string]string
+			ReadOnly             bool
+		}
+		Capacity        struct{ Storage string }
+		AccessModes     []string
+		VolumeMode      string
+		ReclaimPolicy   string `json:"persistentVolumeReclaimPolicy"`
+		AttributesClass string `json:"volumeAttributesClassName"`
 	}
+	Status struct{ Phase string }
 }
 
 func (Volume) resource() string { return "persistentvolumes" }
@@ -54,6 +71,8 @@ func (Volume) resource() string { return "persistentvolumes" }
 type Class struct {
 	Meta                           `json:"metadata"`
 	Provisioner, VolumeBindingMode string
+	Parameters                     map[string]string
+	MountOptions                   []string
 }
 
 func (Class) resource() string { return "storageclasses" }
@@ -140,6 +159,36 @@ type Pod struct {
 }
 
 func (Pod) resource() string { return "pods" }
+
+// Uses reports whether the pod names a claim of its namespace, or has it as an ephemeral volume.
+func (p Pod) Uses(claim string) bool {
+	for _, v := range p.Spec.Volumes {
+		if v.PersistentVolumeClaim.ClaimName == claim || v.Ephemeral != nil && p.Name+"-"+v.Name == claim {
+			return true
+		}
+	}
+	return false
+}
+
+// SnapshotContent is a VolumeSnapshotContent.
+type SnapshotContent struct {
+	Spec struct {
+		Driver            string
+		Source            struct{ VolumeHandle, SnapshotHandle string }
+		VolumeSnapshotRef Reference
+	}
+	Status struct{ SnapshotHandle string }
+}
+
+func (SnapshotContent) resource() string { return "volumesnapshotcontents.snapshot.storage.k8s.io" }
+
+// ZFSVolume is zfs-localpv's record of a dataset.
+type ZFSVolume struct {
+	Meta `json:"metadata"`
+	Spec struct{ OwnerNodeID, PoolName, VolumeType, Capacity string }
+}
+
+func (ZFSVolume) resource() string { return "zfsvolumes.zfs.openebs.io" }
 
 // IsReservedFor reports whether the volume points back to a claim. The claim's volumeName proves nothing,
 // because a tenant can set it to any name.

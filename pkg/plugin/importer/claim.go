@@ -1,0 +1,171 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/plugin/kubectl"
+	"github.com/tarn-csi/tarn/pkg/volume"
+)
+
+// savedClaim is what a claim keeps, other than its name. Its dataSource would fill it again, so that is dropped.
+type savedClaim struct {
+	Labels      map[string]string `json:"labels,omitempty"`
+	Annotations map[string]string `json:"annotations,omitempty"`
+	Owners      []kubectl.Fields  `json:"owners,omitempty"`
+	AccessModes []string          `json:"accessModes"`
+	VolumeMode  string            `json:"volumeMode"`
+	Requests    map[string]string `json:"requests"`
+	Limits      map[string]string `json:"limits,omitempty"`
+}
+
+// droppedDomains has the annotations in which Kubernetes records the old binding and the old manifest.
+var droppedDomains = []string{"pv.kubernetes.io", "volume.kubernetes.io", "volume.beta.kubernetes.io", "volume.alpha.kubernetes.io", "kubectl.kubernetes.io"}
+
+var accessModes = map[string]volume.AccessMode{
+	"ReadWriteOnce": volume.SingleNodeWriter, "ReadWriteOncePod": volume.SingleNodeSingleWriter,
+	"ReadOnlyMany": volume.MultiNodeReaderOnly, "ReadWriteMany": volume.MultiNodeMultiWriter,
+}
+
+// withCurrentClaim returns the journal with the present state of a bound claim, which may have changed since an interruption.
+func (j *job) withCurrentClaim() journal {
+	next, pv, c := j.journal, j.boundVolume(), j.claim
+	if pv == nil {
+		return next
+	}
+	if !next.isUnderWay() { // later, the policy is the import's own Retain
+		next.Policy = pv.Spec.ReclaimPolicy
+	}
+	next.Claim = savedClaim{c.Labels, maps.Clone(c.Annotations), c.OwnerReferences, c.Spec.AccessModes, pv.Spec.VolumeMode, c.Spec.Resources.Requests, c.Spec.Resources.Limits}
+	maps.DeleteFunc(next.Claim.Annotations, func(key, _ string) bool { return key == annotation || slices.Contains(droppedDomains, path.Dir(key)) })
+	next.Capacity = pv.Spec.Capacity.Storage
+	next.Request.SizeBytes, next.Request.IsBlock, next.Request.Modes = bytesOf(next.Capacity), pv.Spec.VolumeMode == "Block", nil
+	for _, mode := range c.Spec.AccessModes {
+		next.Request.Modes = append(next.Request.Modes, accessModes[mode])
+	}
+	return next
+}
+
+func (j *job) newClaim(owners []kubectl.Fields) kubectl.Fields {
+	saved := j.journal.Claim
+	spec := kubectl.Fields{
+		"accessModes": saved.AccessModes, "volumeMode": saved.VolumeMode, "resources": kubectl.Fields{"requests": saved.Requests, "limits": saved.Limits},
+		"storageClassName": j.journal.Class, "volumeName": j.journal.Request.Source.VolumeName(),
+	}
+	if _, to := j.ends(); to != nil {
+		spec["storageClassName"], spec["volumeName"] = to.Spec.StorageClassName, to.Name
+		if to.Spec.AttributesClass != "" {
+			spec["volumeAttributesClassName"] = to.Spec.AttributesClass
+		}
+	}
+	return kubectl.Fields{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "spec": spec, "metadata": kubectl.Fields{
+		"namespace": j.name().Namespace, "name": j.name().Claim, "labels": saved.Labels, "annotations": saved.Annotations, "ownerReferences": owners,
+	}}
+}
+
+// deleteClaim returns once the claim has left its volume. Kubernetes keeps a claim for as long as a pod has it, and
+// starts no further pod with it. So no pod can use the old volume afterwards.
+func (j *job) deleteClaim(ctx context.Context) error {
+	if err := j.read(ctx); err != nil {
+		return err
+	}
+	from, _ := j.ends()
+	if !j.isBoundTo(from) {
+		return nil
+	}
+	if from.Spec.ReclaimPolicy != retain {
+		return fmt.Errorf("something has reset the reclaim policy of %s: pause whatever manages that PersistentVolume", from.Name)
+	}
+	if err := j.checkUnused(ctx); err != nil {
+		return err
+	}
+	old := j.claim.Meta
+	if !old.IsDeleted() {
+		if err := kubectl.DeleteClaim(ctx, j.Kube, old); err != nil {
+			return fmt.Errorf("cannot delete the claim: %w", err)
+		}
+	}
+	return j.awaitDeletion(ctx, old)
+}
+
+func (j *job) awaitDeletion(ctx context.Context, old kubectl.Meta) error {
+	return await(ctx, "the deletion of the old claim: stop any pod that has started with it", func() (bool, error) {
+		now, err := kubectl.Get[kubectl.Claim](ctx, j.Kube, old.Namespace, old.Name)
+		return now == nil || now.UID != old.UID, err
+	})
+}
+
+// createClaim also accepts a claim that someone else has recreated, once it is bound to the reserved volume.
+func (j *job) createClaim(ctx context.Context) error {
+	var refusal error
+	err := await(ctx, "the binding of the new claim: see `kubectl describe pvc`", func() (bool, error) {
+		if err := j.read(ctx); err != nil {
+			return false, err
+		}
+		switch _, to := j.ends(); {
+		case to == nil:
+			return false, errors.New("the reserved PersistentVolume has been deleted")
+		case j.claim != nil && j.claim.Spec.VolumeName != "" && j.claim.Spec.VolumeName != to.Name:
+			return false, j.strangerError()
+		case j.claim != nil:
+			return j.isBoundTo(to) && j.claim.Status.Phase == "Bound", nil
+		}
+		owners, err := j.livingOwners(ctx)
+		if err != nil {
+			return false, err
+		}
+		// A quota needs a moment to forget the old claim.
+		if refusal = kubectl.Create(ctx, j.Kube, j.newClaim(owners), false); refusal == nil || kubectl.IsExisting(refusal) || exceedsQuota(refusal) {
+			return false, nil
+		}
+		return false, errors.New("cannot create the claim")
+	})
+	if err != nil {
+		return errors.Join(err, refusal)
+	}
+	return nil
+}
+
+// livingOwners omits the owners that were deleted while the claim was missing, such as a StatefulSet that has been
+// recreated with the new class. The garbage collector would delete the claim for them, and its data with it.
+func (j *job) livingOwners(ctx context.Context) (living []kubectl.Fields, _ error) {
+	for _, owner := range j.journal.Claim.Owners {
+		group, version := path.Split(fmt.Sprint(owner["apiVersion"]))
+		kind, name := fmt.Sprintf("%s.%s.%s", owner["kind"], version, strings.TrimSuffix(group, "/")), fmt.Sprint(owner["name"])
+		var found struct{ Metadata kubectl.Meta }
+		err := kubectl.Decode(ctx, j.Kube, &found, "get", "--namespace="+j.name().Namespace, "--output=json", "--ignore-not-found", "--", kind, name)
+		switch {
+		case err != nil && !kubectl.LacksResource(err):
+			return nil, fmt.Errorf("cannot read the claim's owner %s: %w", name, err)
+		case found.Metadata.UID == owner["uid"] && !found.Metadata.IsDeleted():
+			living = append(living, owner)
+		default:
+			j.addNotes(fmt.Sprintf("its owner %s %s is gone, so the claim no longer refers to it", owner["kind"], name))
+		}
+	}
+	return living, nil
+}
+
+// secureClaim prepares the return of a policy that deletes data. It changes the claim's version, so that the pending
+// deletion of an earlier command fails.
+func (j *job) secureClaim(ctx context.Context) error {
+	if err := j.read(ctx); err != nil {
+		return err
+	}
+	if _, to := j.ends(); !j.isBoundTo(to) || j.claim.IsDeleted() {
+		return errors.New("the claim has been deleted again: pause whatever deletes it")
+	}
+	for _, value := range []any{j.journal.Command, nil} {
+		claim, err := kubectl.Patch[kubectl.Claim](ctx, j.Kube, j.claim.Meta, kubectl.Fields{"annotations": kubectl.Fields{annotation: value}}, nil)
+		if err != nil {
+			return err
+		}
+		j.claim = claim
+	}
+	return nil
+}

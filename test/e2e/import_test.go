@@ -1,0 +1,185 @@
+//go:build guest
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/takeover"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
+)
+
+const (
+	oldTarget = "iqn.2003-01.org.example:pvc"
+	oldGroup  = "/sys/kernel/config/target/iscsi/" + oldTarget + "/tpgt_1"
+	oldACL    = oldGroup + "/acls/iqn.2003-01.org.example:reader"
+)
+
+// foreignVolume sends the steps of `kubectl tarn import` for a dataset of another driver. `make k8s-import` has the real drivers.
+type foreignVolume struct {
+	adoption
+	request takeover.Request
+}
+
+// admitImports restarts the daemon with importFrom.
+func admitImports(t *testing.T) {
+	before, parent := host.Daemon.Args, host.Pool.Name+"/k8s"
+	realhost.Sh(t, "zfs", "create", "-o", "acltype=posix", parent)
+	withoutDaemon(t, func() {
+		host.Daemon.Args = append(slices.Clone(before), "--import-from", parent+","+host.Pool.Parent())
+	})
+	t.Cleanup(func() {
+		host.Daemon.Args = before
+		realhost.Unmounting(t, "zfs", "destroy", "-r", parent)
+		realhost.Sh(t, "rm", "-f", "/etc/exports.d/zfs.exports", "/etc/exports.d/zfs.exports.lock")
+	})
+}
+
+func newForeignVolume(t *testing.T, k kind, number int, options ...string) *foreignVolume {
+	name := fmt.Sprintf("pvc-00000000-0000-0000-0000-%012d", number)
+	v := &foreignVolume{adoption{t, k, host.Pool.Name + "/k8s/" + name}, takeover.Request{
+		Source: takeover.Source{Name: name, Server: realdaemon.Address, IsDisk: k.fsType != ""},
+		Claim:  volume.Owner{Namespace: "shop", Claim: "data"}, SizeBytes: 64 << 20,
+		Modes: []volume.AccessMode{volume.SingleNodeWriter}, Parameters: maps.Clone(k.parameters),
+	}}
+	realhost.Sh(t, "zfs", slices.Concat([]string{"create"}, options, []string{v.dataset})...)
+	return v
+}
+
+// try returns the answer, or the error's text.
+func (v *foreignVolume) try(step takeover.Step, change func(*takeover.Request)) (string, error) {
+	r := v.request
+	if r.Step = step; change != nil {
+		change(&r)
+	}
+	out, err := host.Daemon.Command(deadline(v.t), "takeover", string(must[[]byte](v.t, "encode")(json.Marshal(r))))
+	return fmt.Sprintf("%s %v", out, err), err
+}
+
+func (v *foreignVolume) do(steps ...takeover.Step) {
+	v.t.Helper()
+	for _, step := range steps {
+		if out, err := v.try(step, nil); err != nil || strings.Contains(out, "obstacles") {
+			v.t.Fatalf("%s: %s", step, out)
+		}
+	}
+}
+
+func (v *foreignVolume) wantRefusal(step takeover.Step, change func(*takeover.Request), texts ...string) {
+	v.t.Helper()
+	out, _ := v.try(step, change)
+	for _, text := range texts {
+		if !strings.Contains(out, text) {
+			v.t.Fatalf("%s lacks %q: %s", step, text, out)
+		}
+	}
+}
+
+// take imports the dataset, and adds a file through Tarn. The volume is still published afterwards.
+func (v *foreignVolume) take() *testVolume {
+	v.do(takeover.Prepare, takeover.Move)
+	name := v.request.Source.VolumeName()
+	l := newTestVolume(v.t, v.kind, name, "p/"+name, v.kind.parameters)
+	l.up()
+	v.wantFiles(l.target(), "kept")
+	writeFile(v.t, l.data(), "data")
+	return l
+}
+
+func (v *foreignVolume) ownProperties() string {
+	return realhost.Sh(v.t, "zfs", "get", "-Hr", "-s", "local", "-o", "property,value", "all", v.dataset)
+}
+
+func TestImport(t *testing.T) {
+	admitImports(t)
+	t.Run("Share", importShare)
+	t.Run("Target", importTarget)
+}
+
+func importShare(t *testing.T) {
+	v := newForeignVolume(t, kinds[0], 1, "-o", "quota=64M", "-o", "sharenfs=on", "-o", "canmount=on", "-o", "refquota=none")
+	v.whileMounted(func(dir string) { keep(t, dir); v.request.Source.Share = dir })
+	before := v.ownProperties()
+	open := must[*os.File](t, "open")(os.Open(v.request.Source.Share))
+	v.wantRefusal(takeover.CheckImport, func(r *takeover.Request) {
+		r.Source.Server, r.Source.Share, r.Parameters = "192.0.2.99", "/elsewhere", map[string]string{"backup": "unknown"}
+	}, "does not seem to be this host", "has the mountpoint", "the storage host is using", "backup target")
+	if err := open.Close(); err != nil {
+		t.Fatal(err)
+	}
+	v.wantRefusal(takeover.Prepare, func(r *takeover.Request) { r.GUID = "1" }, "no storage host offers")
+	v.wantRefusal(takeover.Prepare, func(r *takeover.Request) { r.Source.Name = "photos" }, "not named pvc-UUID")
+	v.wantRefusal(takeover.Move, nil, "has undone the import")
+
+	l := v.take()
+	if got := realhost.Sh(t, "zfs", "list", "-Ho", "quota,refquota,acltype,sharenfs", l.datasetName()); strings.TrimSpace(got) != "none\t64M\tposix\toff" {
+		t.Errorf("the properties are %q", got)
+	}
+	l.expandTo(128 << 20)
+	removeSnapshot := l.volumeSnapshot("import")
+	v.wantRefusal(takeover.Return, nil, "still published", "a VolumeSnapshot depends")
+	removeSnapshot()
+	l.stopPod()
+	v.do(takeover.Return)
+	l.remove() // a late deletion must not reach the dataset
+	v.wantFiles(v.request.Source.Share, "data", "kept")
+	if got, want := v.ownProperties(), strings.Replace(before, "64M", "128M", 1); got != want || !strings.Contains(realhost.Sh(t, "exportfs"), v.request.Source.Share) {
+		t.Errorf("the share is missing, or the properties are\n%s\nwant\n%s", got, want)
+	}
+}
+
+// createTarget does what targetcli does, with one initiator that may only read.
+func (v *foreignVolume) createTarget(device string) {
+	realhost.Sh(v.t, "mkdir", "-p", foreignBackstore, oldGroup+"/lun/lun_0", oldGroup+"/np/0.0.0.0:3260", oldACL+"/lun_0")
+	for _, s := range [][2]string{{"control", "udev_path=" + device}, {"udev_path", device}, {"wwn/vpd_unit_serial", "old"}, {"enable", "1"}, {"attrib/emulate_tpu", "1"}} {
+		v.configure(foreignBackstore+"/"+s[0], s[1])
+	}
+	realhost.Sh(v.t, "ln", "-s", foreignBackstore, oldGroup+"/lun/lun_0/a")
+	realhost.Sh(v.t, "ln", "-s", oldGroup+"/lun/lun_0", oldACL+"/lun_0/a")
+	v.configure(oldACL+"/lun_0/write_protect", "1")
+	v.configure(oldGroup+"/enable", "1")
+	v.request.Source.Share = oldTarget
+}
+
+func (v *foreignVolume) configure(file, value string) {
+	if err := os.WriteFile(file, []byte(value), 0o600); err != nil {
+		v.t.Fatal(err)
+	}
+}
+
+func importTarget(t *testing.T) {
+	v := newForeignVolume(t, kinds[1], 2, "-sV", "64M")
+	realhost.Sh(t, "mkfs.ext4", "-q", realhost.Device(t, v.dataset))
+	v.whileMounted(func(dir string) { keep(t, dir) })
+	v.createTarget("/dev/zvol/" + v.dataset)
+	state := func() string {
+		return v.ownProperties() + realhost.Sh(t, "cat", foreignBackstore+"/wwn/vpd_unit_serial", foreignBackstore+"/attrib/emulate_tpu", oldACL+"/lun_0/write_protect")
+	}
+	before := state()
+	v.wantRefusal(takeover.CheckImport, func(r *takeover.Request) { r.Source.Share += "2" }, "another iscsiPort", "does not name that target")
+	realhost.Sh(t, "rmdir", oldGroup+"/np/0.0.0.0:3260")
+
+	l := v.take()
+	l.stopPod()
+	v.do(takeover.Return)
+	if got := state(); got != before {
+		t.Errorf("the disk has\n%s\nwant\n%s", got, before)
+	}
+	v.do(takeover.Prepare, takeover.Move, takeover.Finish)
+	v.wantRefusal(takeover.Return, nil, "is finished")
+	if _, err := os.Stat(filepath.Dir(oldGroup)); err == nil || strings.Contains(realhost.Sh(t, "zfs", "list", "-t", "all"), "@tarn-import") {
+		t.Error("the old target or the safety snapshot is left")
+	}
+	l.up()
+	v.wantFiles(l.target(), "data", "kept")
+	l.down()
+}
