@@ -20,12 +20,15 @@ func (j *job) check(ctx context.Context) error {
 	if err := j.read(ctx); err != nil {
 		return err
 	}
-	switch {
-	case j.Action == Finish:
+	if j.Action == Finish {
 		return j.checkFinish(ctx)
-	case j.Action == Import && j.journal.IsDone:
-		j.idle = "imported"
-		return j.checkClassOfClaim()
+	}
+	if j.Action == Import && j.journal.IsDone {
+		// The late step of an overtaken undo can have returned the dataset.
+		if err := j.checkOnHost(ctx, takeover.Locate); err != nil || path.Base(j.answer.Dataset) != j.journal.Request.Source.Name {
+			j.idle = "imported"
+			return cmp.Or(err, j.checkClassOfClaim())
+		}
 	}
 	if err := j.checkObjects(); err != nil {
 		return err

@@ -95,7 +95,7 @@ func (j *job) deleteVolume(ctx context.Context, pv *kubectl.Volume) error {
 	if pv == nil {
 		return nil
 	}
-	if err := kubectl.Delete[kubectl.Volume](ctx, j.Kube, pv.Meta, false); err != nil {
+	if err := kubectl.DeleteVolume(ctx, j.Kube, pv.Meta); err != nil {
 		return fmt.Errorf("cannot delete the PersistentVolume %s: %w", pv.Name, err)
 	}
 	return await(ctx, "the deletion of the PersistentVolume "+pv.Name+": if its driver is gone, remove its finalizers", func() (bool, error) {

@@ -42,10 +42,19 @@ func Delete[T Object](ctx context.Context, c Caller, object Meta, isDryRun bool)
 
 // DeleteClaim begins the deletion of a claim, unless it has changed since it was read. The objects that it owns remain.
 func DeleteClaim(ctx context.Context, c Caller, read Meta) error {
+	return deleteUnchanged(ctx, c, "namespaces/"+read.Namespace+"/persistentvolumeclaims/", read, "Orphan")
+}
+
+// DeleteVolume begins the deletion of a PersistentVolume, unless it has changed since it was read.
+func DeleteVolume(ctx context.Context, c Caller, read Meta) error {
+	return deleteUnchanged(ctx, c, "persistentvolumes/", read, "Background")
+}
+
+func deleteUnchanged(ctx context.Context, c Caller, collection string, read Meta, propagation string) error {
 	return send(ctx, c, Fields{
-		"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Orphan",
+		"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": propagation,
 		"preconditions": Fields{"uid": read.UID, "resourceVersion": read.ResourceVersion},
-	}, "delete", "--raw=/api/v1/namespaces/"+read.Namespace+"/persistentvolumeclaims/"+read.Name)
+	}, "delete", "--raw=/api/v1/"+collection+read.Name)
 }
 
 // Patch merges fields into an object, unless it has changed since it was read. It returns the result.
