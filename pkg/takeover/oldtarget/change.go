@@ -80,6 +80,17 @@ func (k Kernel) Attach(d Disk, device string) error {
 	if err := k.link(d.LUN, d.Backstore); err != nil {
 		return err
 	}
+	return k.restoreMappings(d)
+}
+
+// restoreMappings lets each new mapping start read-only, because write_protect can be set only after its link exists.
+func (k Kernel) restoreMappings(d Disk) error {
+	if len(d.Mappings) == 0 {
+		return nil
+	}
+	if err := k.Write(d.group()+protectDefault, "1"); err != nil {
+		return err
+	}
 	for mapping, protect := range d.Mappings {
 		if err := k.link(mapping, d.LUN); errors.Is(err, fs.ErrNotExist) {
 			continue // the administrator has removed this ACL since
@@ -87,7 +98,7 @@ func (k Kernel) Attach(d Disk, device string) error {
 			return err
 		}
 	}
-	return nil
+	return k.Write(d.group()+protectDefault, cmp.Or(d.ProtectDefault, "0"))
 }
 
 func (k Kernel) createBackstore(d Disk, device string) error {

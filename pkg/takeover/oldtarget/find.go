@@ -19,6 +19,8 @@ import (
 const (
 	fabricDir = "target/iscsi"
 	coreDir   = "target/core"
+	// protectDefault is the attribute of a portal group from which a new mapping takes its write_protect.
+	protectDefault = "/attrib/prod_mode_write_protect"
 )
 
 // Disk describes how a target serves a zvol. It is stored on the zvol.
@@ -30,7 +32,8 @@ type Disk struct {
 	// Attributes has the settings of the backstore.
 	Attributes map[string]string `json:"attributes"`
 	// Mappings has the value of write_protect for each path at which an ACL maps the LUN.
-	Mappings map[string]string `json:"mappings,omitempty"`
+	Mappings       map[string]string `json:"mappings,omitempty"`
+	ProtectDefault string            `json:"protectDefault,omitempty"`
 }
 
 func (d Disk) group() string { return path.Dir(path.Dir(d.LUN)) }
@@ -129,7 +132,10 @@ func (k Kernel) readBackstore(d *Disk) (err error) {
 
 func (k Kernel) mappingsOf(d Disk) ([]string, error) { return k.below(d.group(), "acls", "", "lun_") }
 
-func (k Kernel) readMappings(d *Disk) error {
+func (k Kernel) readMappings(d *Disk) (err error) {
+	if d.ProtectDefault, err = k.Read(d.group() + protectDefault); err != nil {
+		return err
+	}
 	mappings, err := k.mappingsOf(*d)
 	for _, m := range mappings {
 		value, failure := k.Read(m + "/write_protect")
