@@ -32,6 +32,8 @@ type piece struct {
 	images []string
 	// promise is the promise about data for which the piece is in the core. It is empty for all other pieces.
 	promise string
+	// isByHand is true if the piece needs programs that a person must install, so that no workflow can run it.
+	isByHand bool
 }
 
 // in adds packages.
@@ -49,6 +51,12 @@ func (p piece) on(images string) piece {
 // core adds the piece to `make qualify-core`.
 func (p piece) core(promise string) piece {
 	p.promise = promise
+	return p
+}
+
+// byHand keeps the piece out of the workflows.
+func (p piece) byHand() piece {
+	p.isByHand = true
 	return p
 }
 

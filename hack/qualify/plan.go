@@ -20,13 +20,15 @@ var pieces = []piece{
 	// Debian 12's OpenZFS must not send encrypted volumes.
 	selected("migrate", 10, "migrate TARN_MOVES=1", "TestMigrate", "Obstacles ThereAndBack Interruptions Records Promotion").
 		in(replicaTests).on("trixie").core("a migration loses no write, and old mounts cannot write after a promotion"),
-	whole("standby", 4, "standby", "TestStandby", "Upgrade Vanished Downgrade Damaged NewDisks Reinstalled").
+	whole("standby", 4, "standby", "TestStandby", "Upgrade Vanished Downgrade Damaged NewDisks Reinstalled LostHost").
 		in(replicaTests).core("a standby keeps what its source has lost"),
 	goTests("local", unmeasured, "local", "TestLocalConformanceV0", "TestLocalSanityV1", "TestLocalPowerLoss",
 		"TestLocalAccess/OlderNode", "TestLocalAccess/OlderController", "TestLocalAccess/Migration", "TestLocalAccess/Promotion").
 		in(replicaTests + " test/sanity/local test/system/outage").core("a local pod loses no synced write, and cannot write to a demoted copy"),
 	whole("years", 20, "years", "TestYears", "Upgrade Protect AddHost Migration Standby Promotion Backup Restore").
 		in("test/system/years").on("trixie").core("an encrypted database outlasts an upgrade, and the loss of all machines and keys"),
+	whole("years-from-0-4", unmeasured, "years TARN_FROM=0.4.0", "TestYears", "Upgrade Protect AddHost Migration Standby Promotion Backup Restore").
+		in("test/system/years").on("trixie"),
 
 	whole("join", 26, "join", "TestJoin", "AddHost Migration Removal Standby Records LostCA").
 		in(joinTests).core("a removed node cannot write, and saved keys replace a lost CA"),
@@ -75,6 +77,8 @@ var pieces = []piece{
 	cluster("k8s-join", 40),
 	cluster("k8s-backup", 6),
 	cluster("k8s-plugin", 21).in("cmd/kubectl-tarn"),
+	cluster("k8s-manual", unmeasured).in("cmd/kubectl-tarn"),
+	cluster("k8s-import", unmeasured).in("cmd/kubectl-tarn").byHand(),
 	cluster("k8s-nvme", unmeasured),
 
 	whole("faults", 42, "faults-sample", "TestEachStepInGuest", "nfs iscsi-ext4 iscsi-block iscsi-secrets nfs-encrypted iscsi-encrypted").in("test/faults/steps"),

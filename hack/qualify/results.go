@@ -122,7 +122,9 @@ func (q qualifier) table() error {
 func (q qualifier) printNames() error {
 	var names []string
 	for _, p := range q.pieces {
-		names = append(names, p.name)
+		if !p.isByHand {
+			names = append(names, p.name)
+		}
 	}
 	return json.NewEncoder(q.out).Encode(names)
 }

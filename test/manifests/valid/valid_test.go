@@ -19,6 +19,8 @@ import (
 	"k8s.io/kubernetes/pkg/apis/apps"
 	_ "k8s.io/kubernetes/pkg/apis/apps/install"
 	appsvalidation "k8s.io/kubernetes/pkg/apis/apps/validation"
+	"k8s.io/kubernetes/pkg/apis/batch"
+	_ "k8s.io/kubernetes/pkg/apis/batch/install"
 	"k8s.io/kubernetes/pkg/apis/core"
 	_ "k8s.io/kubernetes/pkg/apis/core/install"
 	corevalidation "k8s.io/kubernetes/pkg/apis/core/validation"
@@ -104,6 +106,8 @@ func byHand(o runtime.Object) field.ErrorList {
 		return append(priority(v.Spec.Template), appsvalidation.ValidateDeployment(v, pod.GetValidationOptionsFromPodTemplate(&v.Spec.Template, nil))...)
 	case *core.Service:
 		return corevalidation.ValidateServiceCreate(v)
+	case *batch.Job: // ValidateJob needs the selector that the server generates
+		return corevalidation.ValidatePodTemplateSpec(&v.Spec.Template, field.NewPath("template"), pod.GetValidationOptionsFromPodTemplate(&v.Spec.Template, nil))
 	case *apps.DaemonSet:
 		return append(priority(v.Spec.Template), appsvalidation.ValidateDaemonSet(v, pod.GetValidationOptionsFromPodTemplate(&v.Spec.Template, nil))...)
 	case *rbac.ClusterRole:
