@@ -32,6 +32,7 @@ var rules = [][]rule{
 type subject interface {
 	Get(ctx context.Context, name string) (zfs.Dataset, error)
 	Lookup(ctx context.Context, name string) (zfs.Dataset, error)
+	Space(ctx context.Context, name string) (zfs.Space, error)
 	Inherited(ctx context.Context, filesystem string) (zfs.Inherited, error)
 	Children(ctx context.Context, parent string) ([]zfs.Dataset, error)
 	ScanChildren(ctx context.Context, parent string, found func(zfs.Dataset)) ([]zfs.Dataset, error)

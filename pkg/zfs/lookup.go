@@ -148,10 +148,10 @@ const (
 	objsetZvol       uint64 = 3
 )
 
-// isConverted reports whether convertProperties, convertInherited or convertUsage needs a property.
+// isConverted reports whether convertProperties, convertInherited, convertSpace or convertUsage needs a property.
 func isConverted(name []byte) bool {
 	_, native := lookupProperties[string(name)]
-	native = native || slices.Contains(usageNumbers, string(name))
+	native = native || slices.Contains(usageNumbers, string(name)) || string(name) == "quota"
 	return native || bytes.IndexByte(name, ':') >= 0 || string(name) == "type" || string(name) == "readonly" || string(name) == "zoned"
 }
 

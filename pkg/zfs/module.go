@@ -28,7 +28,7 @@ type module interface {
 	isLastEvent(number uint64) bool
 }
 
-// UseModule lets Lookup, GetWithParent, Inherited, ScanChildren, LoadKey and Events send their requests
+// UseModule lets Lookup, GetWithParent, Inherited, Space, ScanChildren, LoadKey and Events send their requests
 // directly to the ZFS kernel module. If that fails for any reason, they run zfs(8), which reports the cause.
 // UseModule must be called before the client is used.
 func (c *Client) UseModule() {

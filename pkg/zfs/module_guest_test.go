@@ -27,6 +27,12 @@ func TestGuestModuleNeedsNoProcess(t *testing.T) {
 		_, _, err := c.GetWithParent(t.Context(), name)
 		w.works(err)
 	}
+	for _, name := range []string{guestPool, w.at("zvol")} {
+		_, err := c.Space(t.Context(), name)
+		w.works(err)
+	}
+	_, err = c.Space(t.Context(), w.at("none/child"))
+	w.fails(err, zfs.ErrNotExist)
 	_, err = c.ScanChildren(t.Context(), w.parent, func(zfs.Dataset) {})
 	w.works(err)
 	w.works(c.LoadKey(t.Context(), root, key))

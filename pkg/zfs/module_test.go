@@ -100,3 +100,13 @@ func TestOnlyKnownModulesGetRequests(t *testing.T) {
 		}
 	}
 }
+
+func TestSpaceRunsZFSWithoutTheDeviceOrANumber(t *testing.T) {
+	for _, m := range []fixedModule{{err: unix.ENOENT}, {list: nvlist{"used": nvlist{"value": uint64(1)}}}} {
+		client, _ := scripted(t, map[string]string{"zfs get": "tank/v\tused\t7\t-\n"})
+		client.module = m
+		if got, err := client.Space(t.Context(), "tank/v"); err != nil || got.UsedBytes != 7 {
+			t.Errorf("%v: got %+v, %v, want the command's result", m, got, err)
+		}
+	}
+}

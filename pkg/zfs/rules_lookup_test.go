@@ -94,6 +94,16 @@ var lookupRules = []rule{
 		_, err := w.ScanChildren(w.Context(), w.at("none"), func(zfs.Dataset) {})
 		w.fails(err, zfs.ErrNoParent)
 	}},
+	{"Space agrees with Get", func(w *world) {
+		limited := w.fs("limited", "quota=33554432", "refquota=16777216", "refreservation=1048576", "mountpoint=/nowhere", "canmount=off")
+		for _, name := range []string{limited, w.zvol("limited/z", 1<<20)} {
+			got, err := w.Space(w.Context(), name)
+			w.works(err)
+			equal(w, name+": the space", got, w.get(name).Space())
+		}
+		_, err := w.Space(w.Context(), w.at("none"))
+		w.fails(err, zfs.ErrNotExist)
+	}},
 	{"Lookup sees what an administrator has just done", func(w *world) {
 		name := w.zvol("z", 1<<20, "tarn:name=z")
 		w.sameAsGet(name)

@@ -27,6 +27,8 @@ type Datasets interface {
 	// Lookup normally starts no process, but reads only the properties of zfs.Dataset.Brief. A
 	// Lookup that hangs in the kernel delays the daemon's exit, so periodic checks use Get.
 	Lookup(ctx context.Context, name string) (zfs.Dataset, error)
+	// Space normally starts no process, even for a missing dataset.
+	Space(ctx context.Context, name string) (zfs.Space, error)
 	// Inherited has the same limits as Lookup and normally starts no process.
 	Inherited(ctx context.Context, filesystem string) (zfs.Inherited, error)
 	Children(ctx context.Context, parent string) ([]zfs.Dataset, error)

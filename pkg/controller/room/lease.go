@@ -56,11 +56,11 @@ func (l *Lease) measure(ctx context.Context) error {
 	}
 	var taken int64
 	for _, name := range l.job.Datasets {
-		d, err := l.guard.lookup(ctx, name)
+		d, err := l.guard.spaceOf(ctx, name)
 		if err != nil && !isMissing(err) {
 			return wrapRead(l.job.Pool, err)
 		}
-		taken += d.Bytes("usedbydataset") + d.Bytes("usedbyrefreservation")
+		taken += d.UsedByDatasetBytes + d.UsedByRefreservationBytes
 	}
 	l.taken = taken
 	return nil
@@ -121,7 +121,7 @@ func (g *Guard) logPoll(pool string, err error) {
 	}
 }
 
-// poll stops the job if it has too much. It starts processes only after a notable change of the free space.
+// poll stops the job if it has too much. It measures the jobs only after a notable change of the free space.
 func (l *Lease) poll(ctx context.Context) error {
 	if l.ctx.Err() != nil {
 		return l.failWrites(ctx)

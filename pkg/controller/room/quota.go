@@ -24,11 +24,11 @@ func (l *Lease) limit(ctx context.Context, r reading) (leftBytes int64, err erro
 		return r.left(), nil
 	}
 	g, p := l.guard, l.job.Pool
-	d, err := g.get(ctx, p.Dataset(record.IncomingDir))
+	d, err := g.spaceOf(ctx, p.Dataset(record.IncomingDir))
 	if err != nil && !isMissing(err) {
 		return 0, wrapRead(p, err)
 	}
-	have, used := d.Bytes("quota"), d.Bytes("used")
+	have, used := d.QuotaBytes, d.UsedBytes
 	l.hasQuota = l.hasQuota || have > 0
 	switch wanted := used + r.left() + r.slack(); {
 	case have == 0 && (l.isVacant || !r.isTight()):
@@ -37,7 +37,7 @@ func (l *Lease) limit(ctx context.Context, r reading) (leftBytes int64, err erro
 		return r.left(), g.setQuota(ctx, p, 0)
 	case have > 0 && max(wanted-have, have-wanted) <= r.step():
 		return min(r.left(), have-used), nil
-	case d.Name == "":
+	case isMissing(err):
 		err := g.runner().Do(ctx, func(ctx context.Context) error { return g.pools.CreateContainer(ctx, p.Dataset(record.IncomingDir)) })
 		if err != nil {
 			return 0, err
@@ -62,13 +62,13 @@ func (l *Lease) failWrites(ctx context.Context) error {
 	if l.hasReturned || len(l.job.Datasets) == 0 || slices.ContainsFunc(l.ledger.leases, isRunning) {
 		return nil
 	}
-	d, err := l.guard.get(ctx, l.job.Pool.Dataset(record.IncomingDir))
-	if have := d.Bytes("quota"); err != nil || have > 0 && have <= d.Bytes("used") {
+	d, err := l.guard.spaceOf(ctx, l.job.Pool.Dataset(record.IncomingDir))
+	if have := d.QuotaBytes; err != nil || have > 0 && have <= d.UsedBytes {
 		return wrapRead(l.job.Pool, err)
 	}
 	l.hasQuota = true
 	// If a write has come in between, ZFS refuses the quota, and the next poll tries again.
-	if err := l.guard.setQuota(ctx, l.job.Pool, d.Bytes("used")); !errors.Is(err, zfs.ErrBadValue) {
+	if err := l.guard.setQuota(ctx, l.job.Pool, d.UsedBytes); !errors.Is(err, zfs.ErrBadValue) {
 		return err
 	}
 	return nil
@@ -119,11 +119,11 @@ func (g *Guard) LiftStaleQuota(ctx context.Context, p *pool.Pool) (bool, error) 
 	if ledger.limitedIn(p) != nil {
 		return false, nil
 	}
-	d, err := g.get(ctx, p.Dataset(record.IncomingDir))
+	d, err := g.spaceOf(ctx, p.Dataset(record.IncomingDir))
 	if err != nil && !isMissing(err) {
 		return false, wrapRead(p, err)
 	}
-	if d.Bytes("quota") == 0 {
+	if d.QuotaBytes == 0 {
 		return false, nil
 	}
 	return true, g.setQuota(ctx, p, 0)

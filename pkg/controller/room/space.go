@@ -37,12 +37,17 @@ func (s space) allowance(takenBytes int64) int64 {
 	return max(0, free-s.floor(), (free-s.bottom())/4)
 }
 
-// step returns the change of the free space that justifies the commands of another reading.
+// step returns the change of the free space that justifies another reading, and a new quota.
 func (s space) step() int64 { return min(s.available, s.floor()) / 16 }
 
 // runner belongs to no pool, because a drain must not keep a lease from removing its quota.
 func (g *Guard) runner() op.Runner {
 	return g.pools.Operation("", op.Spec{What: "watch the free space"})
+}
+
+// spaceOf normally starts no process, even for a dataset that a job has yet to create.
+func (g *Guard) spaceOf(ctx context.Context, name string) (zfs.Space, error) {
+	return op.Get(ctx, g.runner(), func(ctx context.Context) (zfs.Space, error) { return g.cfg.ZFS.Space(ctx, name) })
 }
 
 // lookup normally starts no process.
@@ -60,16 +65,16 @@ func isMissing(err error) bool {
 
 // available returns the bytes that the children of top can write. top is the parent of p, or the root of its ZFS pool.
 func (g *Guard) available(ctx context.Context, p *pool.Pool, top string) (int64, error) {
-	d, err := g.lookup(ctx, top)
-	if d.Bytes("refquota") > 0 { // limits the dataset itself, but not its children
+	d, err := g.spaceOf(ctx, top)
+	if d.RefquotaBytes > 0 { // limits the dataset itself, but not its children
 		child := p.Dataset(record.TombstoneDir)
-		if d, err = g.lookup(ctx, child); isMissing(err) {
+		if d, err = g.spaceOf(ctx, child); isMissing(err) {
 			if err = g.runner().Do(ctx, func(ctx context.Context) error { return g.pools.CreateContainer(ctx, child) }); err == nil {
-				d, err = g.lookup(ctx, child)
+				d, err = g.spaceOf(ctx, child)
 			}
 		}
 	}
-	return d.Bytes("available") - d.Bytes("usedbyrefreservation"), wrapRead(p, err)
+	return d.AvailableBytes - d.UsedByRefreservationBytes, wrapRead(p, err)
 }
 
 func (g *Guard) readSpace(ctx context.Context, p *pool.Pool, top string) (space, error) {
@@ -78,16 +83,16 @@ func (g *Guard) readSpace(ctx context.Context, p *pool.Pool, top string) (space,
 		return space{}, err
 	}
 	// Unless a quota sets a much lower limit, a job takes its space from all users of the ZFS pool.
-	root, err := g.lookup(ctx, zfs.PoolOf(top))
+	root, err := g.spaceOf(ctx, zfs.PoolOf(top))
 	if err != nil {
 		return space{}, wrapRead(p, err)
 	}
-	isShared := root.Bytes("refquota") > 0 || root.Bytes("available")/2 <= available
-	if isShared && root.Bytes("refquota") == 0 {
-		top = root.Name
+	isShared := root.RefquotaBytes > 0 || root.AvailableBytes/2 <= available
+	d := root
+	if !isShared || root.RefquotaBytes > 0 {
+		d, err = g.spaceOf(ctx, top)
 	}
-	d, err := g.get(ctx, top)
-	return space{available, d.Bytes("used") + available, isShared}, wrapRead(p, err)
+	return space{available, d.UsedBytes + available, isShared}, wrapRead(p, err)
 }
 
 func wrapRead(p *pool.Pool, err error) error {
@@ -183,7 +188,7 @@ func (g *Guard) hasOtherUsers(ctx context.Context, root string) (bool, error) {
 		if !slices.ContainsFunc(pools, func(p *pool.Pool) bool { return strings.HasPrefix(p.Parent, name+"/") }) {
 			return true, nil
 		}
-		if d, err := g.lookup(ctx, name); err != nil || d.Bytes("usedbydataset") > emptyBytes {
+		if d, err := g.spaceOf(ctx, name); err != nil || d.UsedByDatasetBytes > emptyBytes {
 			return true, err
 		}
 	}

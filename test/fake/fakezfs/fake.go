@@ -170,6 +170,12 @@ func (f *ZFS) Lookup(ctx context.Context, name string) (zfs.Dataset, error) {
 	return d.Brief(), err
 }
 
+// Space implements controller.ZFS.
+func (f *ZFS) Space(ctx context.Context, name string) (zfs.Space, error) {
+	d, err := f.Get(ctx, name)
+	return d.Space(), err
+}
+
 // GetWithParent implements controller.ZFS.
 func (f *ZFS) GetWithParent(ctx context.Context, name string) (d, above zfs.Dataset, err error) {
 	pair, err := do(ctx, f, "get", name, func() ([2]zfs.Dataset, error) {
