@@ -64,10 +64,13 @@ func (r *run) isOutdated(b catalog.Backup, now time.Time) bool {
 
 // parent returns the backup from which restic may take unchanged files. The bookmark must prove that the volume descends
 // from it, because a rollback or a promotion can bring back other content with the same ctime.
-func (it *item) parent() restic.Parent {
+//
+// A volume that has had a local writer gets no parent, because only the first write to a clean mapped page sets the
+// ctime (filemap_page_mkwrite in mm/filemap.c). current must have been read after the snapshot.
+func (it *item) parent(current *record.Volume) restic.Parent {
 	guid, isMarked := it.bookmark.Value("guid")
 	last := it.series.Undamaged().Newest()
-	if !isMarked || guid != last.GUID || last.Frozen == (catalog.Span{}) {
+	if !isMarked || guid != last.GUID || last.Frozen == (catalog.Span{}) || current.HasHadLocalWriter() {
 		return restic.Parent{}
 	}
 	return restic.Parent{ID: last.Data, From: last.Frozen.From, To: last.Frozen.To}

@@ -65,7 +65,7 @@ func (r *run) readAsJob(ctx context.Context, it *item, snapshot string) (err err
 	}
 	mount := func(dir string) error { return r.ZFS.MountAt(ctx, snapshot, dir) }
 	b.Frozen = frozen(s.snapshot, b.Time)
-	saved, err := r.Target.Repository.SaveFiles(ctx, mount, it.parent(), b.Tags(), r.progressOf(it))
+	saved, err := r.Target.Repository.SaveFiles(ctx, mount, it.parent(s.volume), b.Tags(), r.progressOf(it))
 	b.SetData(saved.ID, saved.ReadBytes, saved.UploadedBytes)
 	if incomplete, ok := errors.AsType[*restic.IncompleteError](err); ok {
 		b.Missing, err = incomplete.Missing, nil

@@ -130,8 +130,9 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 		rec.FilesystemID = volume.NewUUID() // no node has a file handle yet
 		learned = append(learned, record.FilesystemIDSetting(rec.FilesystemID, rec.UUID))
 	}
-	// An interrupted `zfs set` can have stored the publication without sync=always.
-	if rec.Publications[node.Name] != wanted || wanted.WhyNetwork != "" && len(syncSettings(rec, wanted)) > 0 {
+	// An interrupted `zfs set` can have stored the publication without its mark, or without sync=always.
+	mark := rec.LocalWriterSettings(wanted)
+	if rec.Publications[node.Name] != wanted || len(mark) > 0 || wanted.WhyNetwork != "" && len(syncSettings(rec, wanted)) > 0 {
 		setting, err := wanted.Setting(node.Name)
 		if err != nil {
 			return nil, err
@@ -140,7 +141,7 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 		if err != nil {
 			return nil, err
 		}
-		if err := pb.storePublication(ctx, rec, setting, slices.Concat(learned, use, syncSettings(rec, wanted))); err != nil {
+		if err := pb.storePublication(ctx, rec, setting, slices.Concat(learned, use, mark, syncSettings(rec, wanted))); err != nil {
 			return nil, pool.WrapError(err, "publish volume %s to %s", rec.ID, node.Name)
 		}
 		rec.Publications[node.Name] = wanted
