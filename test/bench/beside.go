@@ -11,7 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
-// besideCalls adds the periodic calls of an orchestrator, and a pod's restart, to the life of a volume.
+// besideCalls adds the periodic calls of an orchestrator, a pod's restart and a full copy to the life of a volume.
 var besideCalls = slices.Concat(lifeCalls[:4], []lifeCall{
 	{name: "NodeGetVolumeStats", do: (*claim).stats},
 	{name: "ListVolumes", do: (*claim).list},
@@ -19,7 +19,10 @@ var besideCalls = slices.Concat(lifeCalls[:4], []lifeCall{
 }, lifeCalls[4:6], []lifeCall{
 	{name: "NodeStageVolume again", do: (*claim).stage},
 	{name: "NodeUnstageVolume again", do: (*claim).unstage},
-}, lifeCalls[6:])
+}, lifeCalls[6:8], []lifeCall{
+	{name: "CreateVolume by a full copy", do: (*claim).fullCopy},
+	{name: "DeleteVolume of the copy", do: (*claim).deleteClone},
+}, lifeCalls[8:])
 
 // idleMounts is the number of mounted volumes of each idle daemon.
 const idleMounts = 6

@@ -49,6 +49,8 @@ type claim struct {
 	volume              *csi.Volume
 	publishContext      map[string]string
 	snapshotID, cloneID string
+	// cloneMode is empty for the default.
+	cloneMode string
 }
 
 // claim returns a volume that does not exist yet. Its mounts will be below dir.
@@ -92,6 +94,9 @@ func (c *claim) createVolume(ctx context.Context, name, snapshotID string) (*csi
 	if c.encrypted {
 		r.Parameters["encryption"] = "on"
 	}
+	if c.cloneMode != "" {
+		r.Parameters["cloneMode"] = c.cloneMode
+	}
 	if snapshotID != "" {
 		r.VolumeContentSource = &csi.VolumeContentSource{Type: &csi.VolumeContentSource_Snapshot{
 			Snapshot: &csi.VolumeContentSource_SnapshotSource{SnapshotId: snapshotID}}}
@@ -102,6 +107,15 @@ func (c *claim) createVolume(ctx context.Context, name, snapshotID string) (*csi
 
 func (c *claim) create(ctx context.Context) (err error) {
 	c.volume, err = c.createVolume(ctx, c.name, "")
+	return err
+}
+
+// fullCopy stores the ID of its volume for deleteClone.
+func (c *claim) fullCopy(ctx context.Context) error {
+	full := *c
+	full.cloneMode = "full"
+	v, err := full.createVolume(ctx, c.name+"-copy", c.snapshotID)
+	c.cloneID = v.GetVolumeId()
 	return err
 }
 

@@ -60,6 +60,8 @@ type config struct {
 	earlier string
 	lives   int
 	out     string
+	// countsOnly limits the comparison with the earlier Tarn to the processes of the calls.
+	countsOnly bool
 }
 
 func main() {
@@ -69,6 +71,8 @@ func main() {
 		switch {
 		case c.other != "":
 			err = compare(ctx, c)
+		case c.earlier != "" && c.countsOnly:
+			err = countBeside(ctx, c)
 		case c.earlier != "":
 			err = beside(ctx, c)
 		default:
@@ -111,6 +115,7 @@ func parseFlags(set *flag.FlagSet, args []string) (config, error) {
 	set.StringVar(&c.idle.parent, "idle-parent", "", "an existing dataset that keeps the volumes of the rows in idle for the next run (default: a temporary one)")
 	set.StringVar(&c.other, "compare", "", "directory of an installed democratic-csi, which replaces the bare commands")
 	set.StringVar(&c.earlier, "beside", "", "path of an earlier tarn, which replaces the bare commands; fails if a call or an idle minute costs more now")
+	set.BoolVar(&c.countsOnly, "processes", false, "with -beside: compare only the processes of each call, in one life after a warm-up")
 	set.IntVar(&c.lives, "lives", 10, "with -compare or -beside: lives of a volume for each driver and protocol, after one warm-up")
 	set.StringVar(&c.out, "out", "", "where the result goes (default build/bench.json, or build/compare.json with -compare)")
 	if err := set.Parse(args); err != nil {
