@@ -8,12 +8,12 @@ import (
 )
 
 // variable matches the values that differ between runs. Each group is one kind, and a value matches only its own kind.
-// A number without a unit is a count, which must be equal.
+// Tables shorten an ID with three dots, and print the size 0 without a unit. Any other number without a unit must be equal.
 var variable = regexp.MustCompile(`\b(?:` +
-	`(?P<id>[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{8,64})\b|` +
+	`(?P<id>[0-9a-f]{8}[0-9a-f-]*\.{3}|[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b|[0-9a-f]{8,64}\b)|` +
 	`(?P<time>\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d)?(?:Z|[+-]\d\d:\d\d)?)|` +
 	`(?P<duration>(?:\d+(?:\.\d+)?(?:ms|[smhd]))+)\b|` +
-	`(?P<size>\d+(?:\.\d+)?[KMGT]i)\b)`)
+	`(?P<size>\d+(?:\.\d+)?[KMGT]i|0)\b)`)
 
 // padding matches the gap between two columns, whose width depends on the values.
 var padding = regexp.MustCompile(` {2,}`)

@@ -21,6 +21,8 @@ func TestCompareToleratesOnlyIDsTimesAndSizes(t *testing.T) {
 		{uuid, otherUUID, true},
 		{"c41d08aa", "07fe5b12", true},
 		{"2030-01-31T09:00:04Z", "2027-12-01T23:59:59+01:00", true},
+		{uuid, "9e3779b1-07d2-4b...", true},
+		{"30.5Gi", "0", true},
 		{"41m", "2m3s", true},
 		{"30.5Gi  ", "96Ki      ", true},
 
