@@ -11,7 +11,8 @@ connect-the-pods() {
 }
 
 prepare-the-checkout-and-the-nodes() {
-  mkdir -p build/release docs
+  mkdir -p build/release docs ~/tarn-keys
+  ln -sf "$PWD/offsite.env" ~/tarn-keys # startS3 writes the file
   ln -f tarn-* build/release
   ln -sf "$tree/docs/examples" docs
   for node in storage-1 worker-1; do ssh "$node" ln -sf /usr/bin/env /usr/local/bin/k3s; done

@@ -175,7 +175,8 @@ ctr -n k8s.io tasks list | awk '$3 == "RUNNING" { print $2 }' | xargs kill -s KI
 SCRIPT
   eventually prints '^$' ssh storage-1 ctr -n k8s.io tasks list -q
   ssh storage-1 bash -e -o pipefail <<'SCRIPT'
-awk '$2 ~ "^/var/lib/kubelet/" { print $2 }' /proc/mounts | sort -ru | xargs umount
+# With local access, an empty tmpfs lies beneath the mount of a volume.
+for _ in volume tmpfs; do awk '$2 ~ "^/var/lib/kubelet/" { print $2 }' /proc/mounts | sort -ru | xargs -r umount; done
 rm -r --one-file-system /var/lib/kubelet
 SCRIPT
 }

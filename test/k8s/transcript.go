@@ -24,6 +24,8 @@ var observation = regexp.MustCompile(`^kubectl (get|tarn (status|describe|volume
 // standIns adapts the pages to the test. hack/k8s/run has built the release, and a second router would only cost time.
 var standIns = strings.NewReplacer(
 	"make release", "ls build/release",
+	"v0.5.0", "v"+firstVersion,
+	"hourly=24,daily=7", "daily=7,yearly=24", // a full hour during the run would add a snapshot
 	"helm install", "helm install --set router.replicas=1",
 	"https://s3.example.com/tarn-backups", "http://10.99.0.1:9000/backups")
 
@@ -89,6 +91,12 @@ func (c *cluster) enter(ctx context.Context, comparer *transcript.Comparer, entr
 	end := time.Now().Add(settleTimeout)
 	err = poll.Poller{}.Every(10*time.Second).Wait(ctx, "the command", func() (err error) {
 		out, err = c.asUser(ctx, script, "a long passphrase\n")
+		out = strings.ReplaceAll(out, c.guest(nodeName).Name, nodeName) // the host name of the guest
+		// The clock of a starved guest is so slow that its heartbeats can miss the plugin's timeout.
+		if err != nil && strings.Contains(out, "no heartbeat for") {
+			fmt.Println("k8s: repeating after a lost connection:", entry.Input)
+			return err
+		}
 		if entry.Output == "" || !observation.MatchString(entry.Input) || time.Now().After(end) {
 			return poll.Stop(err)
 		}

@@ -41,6 +41,7 @@ func TestStandby(t *testing.T) {
 		lab.NewScenario("Damaged", c.damaged),
 		lab.NewScenario("NewDisks", c.newDisks),
 		lab.NewScenario("Reinstalled", c.reinstalled),
+		lab.NewScenario("LostHost", c.lostHost),
 	)
 }
 
@@ -142,11 +143,12 @@ func (c *repairs) downgrade() {
 func (c *repairs) damaged() {
 	c.Second.Sh(`offset=$(zdb -ddddd vault/csi/pvc-1 ` + c.First.Sh("stat -c %i /tank/csi/pvc-1/data") + ` | awk '$2 == "L0" { split($3, address, ":"); print address[2] }')
 zpool export vault; dd if=/dev/urandom of=/dev/vda1 bs=4k count=1 seek=$((0x$offset / 4096 + 1024)) conv=fsync; zpool import vault`)
-	c.Refuses(c.Second, c.Lines("the-standby-is-damaged", 0)[0], "faults: 1")
-	c.Second.Sh("tarn pool status | grep 'are damaged'")
-	c.First.Sh("tarn pool sync tank")
-	c.Follow(c.Second, "the-standby-is-damaged", 0)
-	c.Follow(c.First, "the-standby-is-damaged", 1)
+	const section = "the-standby-is-damaged"
+	c.Compare(c.Second, section, 0, 1)
+	c.Compare(c.Second, section, 1, 0)
+	c.Compare(c.First, section, 2, 0)
+	c.Compare(c.Second, section, 3, 0)
+	c.Follow(c.First, "damage-that-a-scrub-finds", 0)
 	c.OnEach(hasNoProblem, c.First, c.Second)
 }
 
@@ -174,4 +176,9 @@ func (c *repairs) reinstalled() {
 	c.Follow(c.Second, "the-active-host-was-reinstalled", 0)
 	c.wantData(c.First, "/fresh/csi")
 	c.First.Sh("tarn pool sync tank")
+}
+
+func (c *repairs) lostHost() {
+	c.First.Kill()
+	c.Compare(c.Second, "replication.md#promote-the-standby", 0, 0)
 }
