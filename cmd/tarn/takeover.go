@@ -25,7 +25,6 @@ func takeoverCommand() *cobra.Command {
 		if err := json.Unmarshal([]byte(args[0]), &request); err != nil {
 			return fmt.Errorf("cannot parse the request: %w: use `kubectl tarn import`", err)
 		}
-		request.IsHostChosen = c.Flags().Changed("host")
 		fleet, _, err := loadFleet(c, flags)
 		if err != nil {
 			return err

@@ -53,8 +53,10 @@ type Request struct {
 	Source Source `json:"source"`
 	// GUID is empty in the first check. After that, it keeps each step away from a copy of the dataset.
 	GUID string `json:"guid,omitempty"`
-	// IsHostChosen is true if the user has named the host, which then need not match Source.Node or Source.Server.
+	// IsHostChosen is true if the user has named the host for this one claim, and so vouches that its dataset is the right one.
 	IsHostChosen bool `json:"hostChosen,omitempty"`
+	// HostNode is the name of the host's Node, if the plugin knows it.
+	HostNode string `json:"hostNode,omitempty"`
 	// ExceptPools lists the pools that the host does not serve for this router.
 	ExceptPools []string `json:"exceptPools,omitempty"`
 

@@ -48,7 +48,7 @@ func newForeignVolume(t *testing.T, k kind, number int, options ...string) *fore
 	name := fmt.Sprintf("pvc-00000000-0000-0000-0000-%012d", number)
 	v := &foreignVolume{adoption{t, k, host.Pool.Name + "/k8s/" + name}, takeover.Request{
 		Source: takeover.Source{Name: name, Server: realdaemon.Address, IsDisk: k.fsType != ""},
-		Claim:  volume.Owner{Namespace: "shop", Claim: "data"}, SizeBytes: 64 << 20,
+		Claim:  volume.Owner{Namespace: "shop", Claim: "data"}, Cluster: "production", SizeBytes: 64 << 20,
 		Modes: []volume.AccessMode{volume.SingleNodeWriter}, Parameters: maps.Clone(k.parameters),
 	}}
 	realhost.Sh(t, "zfs", slices.Concat([]string{"create"}, options, []string{v.dataset})...)
@@ -74,7 +74,7 @@ func (v *foreignVolume) do(steps ...takeover.Step) {
 	}
 }
 
-func (v *foreignVolume) wantRefusal(step takeover.Step, change func(*takeover.Request), texts ...string) {
+func (v *foreignVolume) wantAnswer(step takeover.Step, change func(*takeover.Request), texts ...string) {
 	v.t.Helper()
 	out, _ := v.try(step, change)
 	for _, text := range texts {
@@ -103,6 +103,21 @@ func TestImport(t *testing.T) {
 	admitImports(t)
 	t.Run("Share", importShare)
 	t.Run("Target", importTarget)
+	t.Run("Neighbours", importBesideNeighbours)
+}
+
+func importBesideNeighbours(t *testing.T) {
+	const exports = "/etc/exports.d/by-hand.exports"
+	v := newForeignVolume(t, kinds[0], 3, "-o", "refreservation=8M", "-o", "compression=off")
+	v.whileMounted(func(dir string) {
+		v.configure(dir+"/file", strings.Repeat("x", 6<<20))
+		v.configure(exports, dir+" 127.0.0.9\n")
+	})
+	defer realhost.Sh(t, "rm", exports)
+	realhost.Sh(t, "zpool", "sync")
+	realhost.Sh(t, "zfs", "set", "quota=15M", filepath.Dir(v.dataset))
+	v.wantAnswer(takeover.CheckImport, nil, "can spare only", exports)
+	v.wantAnswer(takeover.Prepare, nil, "can spare only")
 }
 
 func importShare(t *testing.T) {
@@ -110,25 +125,27 @@ func importShare(t *testing.T) {
 	v.whileMounted(func(dir string) { keep(t, dir); v.request.Source.Share = dir })
 	before := v.ownProperties()
 	open := must[*os.File](t, "open")(os.Open(v.request.Source.Share))
-	v.wantRefusal(takeover.CheckImport, func(r *takeover.Request) {
+	v.wantAnswer(takeover.CheckImport, func(r *takeover.Request) {
 		r.Source.Server, r.Source.Share, r.Parameters = "192.0.2.99", "/elsewhere", map[string]string{"backup": "unknown"}
 	}, "does not seem to be this host", "has the mountpoint", "the storage host is using", "backup target")
 	if err := open.Close(); err != nil {
 		t.Fatal(err)
 	}
-	v.wantRefusal(takeover.Prepare, func(r *takeover.Request) { r.GUID = "1" }, "no storage host offers")
-	v.wantRefusal(takeover.Prepare, func(r *takeover.Request) { r.Source.Name = "photos" }, "not named pvc-UUID")
-	v.wantRefusal(takeover.Move, nil, "has undone the import")
+	v.wantAnswer(takeover.Prepare, func(r *takeover.Request) { r.GUID = "1" }, "no storage host offers")
+	v.wantAnswer(takeover.Prepare, func(r *takeover.Request) { r.Source.Name = "photos" }, "not named pvc-UUID")
+	v.wantAnswer(takeover.Move, nil, "has undone the import")
 
 	l := v.take()
 	if got := realhost.Sh(t, "zfs", "list", "-Ho", "quota,refquota,acltype,sharenfs", l.datasetName()); strings.TrimSpace(got) != "none\t64M\tposix\toff" {
 		t.Errorf("the properties are %q", got)
 	}
+	v.wantAnswer(takeover.CheckImport, func(r *takeover.Request) { r.Cluster = "staging" }, "belongs to the cluster production")
 	l.expandTo(128 << 20)
 	removeSnapshot := l.volumeSnapshot("import")
-	v.wantRefusal(takeover.Return, nil, "still published", "a VolumeSnapshot depends")
+	v.wantAnswer(takeover.Return, nil, "still published", "a VolumeSnapshot depends")
 	removeSnapshot()
-	l.stopPod()
+	l.down()
+	tarn(t, "trash", "restore", "shop/data")
 	v.do(takeover.Return)
 	l.remove() // a late deletion must not reach the dataset
 	v.wantFiles(v.request.Source.Share, "data", "kept")
@@ -165,7 +182,7 @@ func importTarget(t *testing.T) {
 		return v.ownProperties() + realhost.Sh(t, "cat", foreignBackstore+"/wwn/vpd_unit_serial", foreignBackstore+"/attrib/emulate_tpu", oldACL+"/lun_0/write_protect")
 	}
 	before := state()
-	v.wantRefusal(takeover.CheckImport, func(r *takeover.Request) { r.Source.Share += "2" }, "another iscsiPort", "does not name that target")
+	v.wantAnswer(takeover.CheckImport, func(r *takeover.Request) { r.Source.Share += "2" }, "another iscsiPort", "does not name that target")
 	realhost.Sh(t, "rmdir", oldGroup+"/np/0.0.0.0:3260")
 
 	l := v.take()
@@ -174,8 +191,13 @@ func importTarget(t *testing.T) {
 	if got := state(); got != before {
 		t.Errorf("the disk has\n%s\nwant\n%s", got, before)
 	}
-	v.do(takeover.Prepare, takeover.Move, takeover.Finish)
-	v.wantRefusal(takeover.Return, nil, "is finished")
+	v.do(takeover.Prepare)
+	unrestored := filepath.Dir(oldGroup) + "2"
+	realhost.Sh(t, "mkdir", "-p", unrestored+"/tpgt_1")
+	v.wantAnswer(takeover.Move, nil, "were not saved")
+	realhost.Sh(t, "rmdir", unrestored+"/tpgt_1", unrestored)
+	v.wantAnswer(takeover.Finish, nil, "because Tarn could not") // guests lack targetcli
+	v.wantAnswer(takeover.Return, nil, "is finished")
 	if _, err := os.Stat(filepath.Dir(oldGroup)); err == nil || strings.Contains(realhost.Sh(t, "zfs", "list", "-t", "all"), "@tarn-import") {
 		t.Error("the old target or the safety snapshot is left")
 	}

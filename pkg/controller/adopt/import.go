@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -51,9 +49,6 @@ func (a *adoption) readClass(ctx context.Context) error {
 	p := &a.class.Params
 	if p.Encrypted || p.Ephemeral {
 		return fault.New(fault.Invalid, "the class has encryption or is ephemeral, which needs a new volume: use another class, or copy the claim")
-	}
-	if slices.ContainsFunc(slices.Collect(maps.Keys(parameters)), func(key string) bool { return strings.HasPrefix(key, "zfs.") }) {
-		a.warn("the volume keeps its ZFS properties, and does not get those of the class")
 	}
 	p.ZFS, p.Root, p.Thin = map[string]string{}, class.DefaultRoot, true // these shape only new data
 	a.request.Protocol, a.request.Pool = p.Protocol, parameters[class.ParamPool]

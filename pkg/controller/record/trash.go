@@ -59,7 +59,8 @@ func (r *Volume) Retention() (time.Duration, bool) {
 	}
 	p, err := class.FromCanonical(stored.Parameters)
 	isKnown := err == nil && p.Protocol != ""
-	if isKnown && r.MayRebind() {
+	// A GitOps tool can delete an imported claim in order to change its class.
+	if _, isImporting := r.Dataset.Own(volume.PropImport); isKnown && (r.MayRebind() || isImporting) {
 		return class.KeepForRebind, true
 	}
 	return 0, isKnown

@@ -60,6 +60,10 @@ func (c *call) importClaims(ctx context.Context) error {
 
 // takeOver runs one step on the storage host.
 func (c *call) takeOver(ctx context.Context, r takeover.Request) (answer takeover.Answer, _ error) {
+	r.IsHostChosen = c.flag("host") != "" && len(c.args) == 1 // a host can have the live data of one claim, and a copy of the next
+	if len(c.installation.Routers) == 0 {
+		r.HostNode = c.target.Pod.Spec.NodeName
+	}
 	request, err := json.Marshal(r)
 	if err != nil {
 		return answer, err

@@ -17,7 +17,7 @@ func (j *job) check(ctx context.Context) error {
 	if err := j.checkProgress(ctx); err != nil || j.idle != "" {
 		return err
 	}
-	if err := j.read(ctx); err != nil {
+	if err := cmp.Or(j.read(ctx), j.readCluster(ctx)); err != nil {
 		return err
 	}
 	if j.Action == Finish {
@@ -25,7 +25,7 @@ func (j *job) check(ctx context.Context) error {
 	}
 	if j.Action == Import && j.journal.IsDone {
 		// The late step of an overtaken undo can have returned the dataset.
-		if err := j.checkOnHost(ctx, takeover.Locate); err != nil || path.Base(j.answer.Dataset) != j.journal.Request.Source.Name {
+		if err := j.checkOnHost(ctx, takeover.Locate); err != nil || !j.isAtOldParent() {
 			j.idle = "imported"
 			return cmp.Or(err, j.checkClassOfClaim())
 		}
@@ -48,6 +48,10 @@ func (j *job) check(ctx context.Context) error {
 		return err
 	}
 	return j.checkAdmission(ctx)
+}
+
+func (j *job) isAtOldParent() bool {
+	return path.Base(j.answer.Dataset) == j.journal.Request.Source.Name
 }
 
 // checkProgress compares the action with the one that has run before.
@@ -84,6 +88,8 @@ func (j *job) checkObjects() error {
 		return fmt.Errorf("the PersistentVolume %s belongs to another driver", j.ours.Name)
 	case to == nil && j.Action == Undo, to != nil && to.IsDeleted():
 		return errors.New("the PersistentVolume that the claim would get has been deleted")
+	case j.journal.Action == "" && j.theirs.IsDeleted():
+		return errors.New("its PersistentVolume is being deleted, so no undo would be possible: use `tarn adopt`")
 	case j.theirs != nil && j.theirs.Spec.CSI.ReadOnly:
 		return errors.New("its PersistentVolume is read-only, and Tarn's would not be: use `tarn adopt`")
 	case !j.journal.isUnderWay() && (j.claim == nil || j.claim.IsDeleted()):
@@ -124,8 +130,8 @@ func (j *job) checkUnused(ctx context.Context) error {
 			err = errors.Join(err, fmt.Errorf("the finalizer %s would block its replacement: wait until its controller has removed it", finalizer))
 		}
 	}
-	if bytesOf(j.claim.Spec.Resources.Requests["storage"]) > bytesOf(from.Spec.Capacity.Storage) {
-		err = errors.Join(err, errors.New("its expansion is unfinished: wait for it"))
+	if bytesOf(j.claim.Spec.Resources.Requests["storage"]) > bytesOf(cmp.Or(j.claim.Status.Capacity.Storage, from.Spec.Capacity.Storage)) {
+		err = errors.Join(err, errors.New("its expansion is unfinished: run its pod until the claim shows the new size"))
 	}
 	return errors.Join(err, podErr)
 }
@@ -168,6 +174,11 @@ func (j *job) readClass(ctx context.Context) (err error) {
 		return cmp.Or(err, fmt.Errorf("%s is not a class of %s: see `kubectl get storageclass`", name, j.Driver))
 	}
 	j.journal.Class, j.journal.Request.Parameters = name, j.class.Parameters
+	return nil
+}
+
+// readCluster ignores the journal's value, because the objects may have been restored into another cluster.
+func (j *job) readCluster(ctx context.Context) error {
 	system, err := kubectl.Get[kubectl.Namespace](ctx, j.Kube, "", "kube-system")
 	if system != nil {
 		j.journal.Request.Cluster = system.UID

@@ -1,9 +1,9 @@
 package importer
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 
 	"github.com/tarn-csi/tarn/pkg/plugin/kubectl"
@@ -14,7 +14,17 @@ func (j *job) checkFinish(ctx context.Context) error {
 	if j.theirs != nil && j.theirs.Status.Phase == "Bound" && j.theirs.Spec.ClaimRef.UID != "" && !j.isBoundTo(j.ours) {
 		return fmt.Errorf("the old PersistentVolume %s is bound again", j.theirs.Name)
 	}
-	return cmp.Or(j.checkClassOfClaim(), j.checkOnHost(ctx, takeover.Locate))
+	switch err := j.checkOnHost(ctx, takeover.Locate); {
+	case err != nil, j.journal.Action == Finish:
+		return err
+	case j.isAtOldParent():
+		return errors.New("the dataset is below its old parent again: repeat the import")
+	case j.answer.Dataset == "" && j.isBoundTo(j.ours) && j.theirs != nil:
+		return errors.New("no selected host has the imported dataset: if the volume has since come from a backup, delete the old PersistentVolume first")
+	case j.theirs == nil: // the remedy for a wrong class is an undo, which needs that volume
+		return nil
+	}
+	return j.checkClassOfClaim()
 }
 
 // beginFinish ends the undo before anything is removed that it needs.

@@ -115,6 +115,8 @@ func TestObstaclesChangeNothing(t *testing.T) {
 		"being deleted":         {zvKey, "metadata: {deletionTimestamp: now}"},
 		"not a class of tarn":   {"storageclasses/new", "provisioner: other"},
 		"freenas-nfs, but only": {oldKey, "spec: {csi: {volumeAttributes: {provisioner_driver: freenas-nfs}}}"},
+		"no undo would":         {oldKey, "metadata: {deletionTimestamp: now}"},
+		"run its pod":           {claimKey, "status: {capacity: {storage: 1Mi}}"},
 		"Forbidden":             {oldKey, "{}"},
 	} {
 		inWorld(t, text, func(w *world) {
@@ -163,6 +165,12 @@ func TestChangesDuringAnImport(t *testing.T) {
 		w.complete(Import)
 		w.wantOutput(Undo, "has been deleted")
 		w.complete(Finish)
+	})
+	inWorld(t, "etcd restored after an undo", func(w *world) {
+		w.complete(Import)
+		w.isMoved = false
+		w.wantOutput(Finish, "old parent again")
+		w.complete(Import)
 	})
 	inWorld(t, "name taken", func(w *world) {
 		w.runUntil(Import, beforeMove, kill)

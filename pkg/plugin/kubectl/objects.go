@@ -40,7 +40,10 @@ type Claim struct {
 		AccessModes                  []string
 		Resources                    struct{ Requests, Limits map[string]string }
 	}
-	Status struct{ Phase string }
+	Status struct {
+		Phase    string
+		Capacity struct{ Storage string }
+	}
 }
 
 func (Claim) resource() string { return "persistentvolumeclaims" }

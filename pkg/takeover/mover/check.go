@@ -13,6 +13,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/takeover"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -29,7 +32,7 @@ func (c *call) checkImport(ctx context.Context) error {
 	if c.isDisk() != c.Source.IsDisk {
 		return refusal("%s is a %s, which contradicts its PersistentVolume", c.dataset.Name, c.dataset.Type())
 	}
-	c.addObstacles(c.checkHost(ctx), c.checkOldShare(ctx), c.checkUsers(), c.checkSnapshotRoom())
+	c.addObstacles(c.checkHost(ctx), c.checkOldShare(ctx), c.checkUsers(), c.checkSnapshotRoom(ctx))
 	request, err := c.adoption()
 	if c.addObstacles(err); err != nil {
 		return nil //nolint:nilerr // it is an obstacle
@@ -54,15 +57,27 @@ func (c *call) checkUsers() error {
 	return err
 }
 
-// checkSnapshotRoom applies the rule for a reserved dataset: ZFS takes a snapshot only if the dataset could still
-// overwrite all of it (dsl_dataset_snapshot_reserve_space).
-func (c *call) checkSnapshotRoom() error {
-	needed := min(c.dataset.Bytes("refreservation"), c.dataset.Bytes("written"))
-	if free := c.dataset.Bytes("available") - c.dataset.Bytes("usedbyrefreservation"); c.isDisk() && needed > free {
-		return refusal("the safety snapshot of a thick volume needs %s, but %s is free: free up space, or run `zfs set refreservation=none %s`",
-			volume.Size(needed).Rounded(), volume.Size(max(free, 0)).Rounded(), c.dataset.Name)
+// snapshotBytes returns the space that the safety snapshot has yet to take. A thick dataset reserves that at once.
+func (c *call) snapshotBytes() int64 {
+	if c.pool != nil || c.Step == takeover.Move {
+		return 0
 	}
-	return nil
+	return snapshot.NeededBytes(c.dataset)
+}
+
+// checkSnapshotRoom leaves the pool's headroom to the volumes that keep running.
+func (c *call) checkSnapshotRoom(ctx context.Context) error {
+	needed := c.snapshotBytes()
+	if needed == 0 {
+		return nil
+	}
+	parent, err := c.ZFS.Get(ctx, path.Dir(c.dataset.Name))
+	available := parent.Bytes("available") - parent.Bytes("usedbyrefreservation")
+	if spare := max(available-trash.Headroom(available+parent.Bytes("used")), available/4); err == nil && needed > spare {
+		return refusal("the safety snapshot of a thick volume needs %s, but the pool can spare only %s: finish other imports, or run `zfs set refreservation=none %s`",
+			volume.Size(needed).Rounded(), volume.Size(spare).Rounded(), c.dataset.Name)
+	}
+	return err
 }
 
 func (c *call) checkDestination(ctx context.Context, v volume.Volume) error {
@@ -84,7 +99,7 @@ func (c *call) checkDestination(ctx context.Context, v volume.Volume) error {
 	}
 	switch root := c.dataset.EncryptionRoot(); {
 	case root == c.dataset.Name:
-		c.note("%s keeps its own key, which you must still load after each boot", root)
+		c.note("%s keeps its own key, which you must still load after each boot, and on any other host that gets the pool", root)
 	case root == "" && parent.EncryptionRoot() != "":
 		c.note("the volume stays unencrypted, although %s is encrypted", p.Parent)
 	}
@@ -93,16 +108,17 @@ func (c *call) checkDestination(ctx context.Context, v volume.Volume) error {
 
 // checkRename predicts whether ZFS can move the dataset below a parent (dsl_dir_rename_check).
 func (c *call) checkRename(ctx context.Context, to string) error {
+	needed := max(c.dataset.Bytes("used")+c.snapshotBytes(), c.dataset.Bytes("reservation"))
 	for name := to; name == to || !strings.HasPrefix(c.dataset.Name, name+"/") && name != "."; name = path.Dir(name) {
 		above, err := c.ZFS.Get(ctx, name)
 		if err != nil {
 			return pool.WrapError(err, "read %s", name)
 		}
 		if root := c.dataset.EncryptionRoot(); name == to && root != "" && root != c.dataset.Name && root != above.EncryptionRoot() {
-			return refusal("%s cannot leave its encryption root %s: put %s below that root, or copy the claim", c.dataset.Name, root, to)
+			return refusal("%s shares the key of the encryption root %s, so ZFS cannot move it to %s: copy the claim, or use `tarn adopt` for a clone", c.dataset.Name, root, to)
 		}
-		if quota := above.Bytes("quota"); quota > 0 && !strings.HasPrefix(c.dataset.Name, name+"/") && quota < above.Bytes("used")+c.dataset.Bytes("used") {
-			return refusal("the quota of %s has no room for %s: raise it", name, volume.Size(c.dataset.Bytes("used")).Rounded())
+		if quota := above.Bytes("quota"); quota > 0 && !strings.HasPrefix(c.dataset.Name, name+"/") && quota < above.Bytes("used")+needed {
+			return refusal("the quota of %s has no room for %s: raise it", name, volume.Size(needed).Rounded())
 		}
 	}
 	return nil

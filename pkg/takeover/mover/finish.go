@@ -27,7 +27,7 @@ func (c *call) finish(ctx context.Context) error {
 		}
 	}
 	if _, isLive := c.pool.ReadChild(c.dataset); !isLive {
-		c.note("the volume has been deleted, and the safety snapshot keeps its data: free the space with `zfs destroy %s`", c.dataset.Name+safetySnapshot)
+		c.note("the volume has been deleted, and the safety snapshot keeps its data: see `tarn trash list`, and once you no longer need it, run `zfs destroy %s`", c.dataset.Name+safetySnapshot)
 		return c.dropJournal(ctx)
 	}
 	return c.forget(ctx)

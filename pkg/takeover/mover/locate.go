@@ -33,6 +33,18 @@ func (c *call) locate(ctx context.Context) error {
 		return unread
 	}
 	c.answer.Dataset, c.answer.GUID = c.dataset.Name, guidOf(c.dataset)
+	return c.checkCluster()
+}
+
+// checkCluster protects an imported volume from a cluster with a copy of its objects, such as one that Velero has restored.
+func (c *call) checkCluster() error {
+	r, isVolume := record.Read(volume.ID{Component: c.Source.VolumeName()}, c.dataset)
+	if !isVolume || c.pool == nil || c.IsHostChosen {
+		return nil
+	}
+	if cluster := r.Assignment().Cluster; cluster != "" && cluster != c.Cluster {
+		return refusal("%s belongs to the cluster %s: only if that cluster is gone, repeat the command for this claim alone with --host", c.dataset.Name, volume.Printable(cluster))
+	}
 	return nil
 }
 
@@ -92,10 +104,10 @@ func (c *call) liveVolume() (*record.Volume, error) {
 // checkHost refuses a dataset that may be a copy. Tools such as syncoid keep the names and properties, so only the old
 // driver's objects show which machine has the live data.
 func (c *call) checkHost(ctx context.Context) error {
-	if c.IsHostChosen || c.GUID != "" || c.Source.Node != "" && slices.Contains(c.HostNames, c.Source.Node) {
+	if c.IsHostChosen || c.GUID != "" || c.Source.Node != "" && (c.Source.Node == c.HostNode || slices.Contains(c.HostNames, c.Source.Node)) {
 		return nil
 	}
-	doubt := refusal("the old driver uses %s, which does not seem to be this host, so %s may be a copy: if it is the live data, name the host with --host",
+	doubt := refusal("the old driver uses %s, which does not seem to be this host, so %s may be a copy: if it is the live data, import this claim alone with --host",
 		volume.Printable(cmp.Or(c.Source.Node, c.Source.Server)), c.dataset.Name)
 	if c.Source.Server == "" {
 		return doubt

@@ -29,6 +29,9 @@ func (c *call) prepare(ctx context.Context) error {
 	if c.pool != nil {
 		return nil
 	}
+	if err := c.checkSnapshotRoom(ctx); err != nil { // the snapshots of other claims have taken space since the check
+		return err
+	}
 	c.journal = cmp.Or(c.journal, &journal{From: c.dataset.Name, GUID: guidOf(c.dataset), Properties: map[string]string{}})
 	name := c.dataset.Name + safetySnapshot
 	// Until the move begins, the workload can run again, so the snapshot of an earlier attempt may be outdated.
@@ -101,6 +104,13 @@ func (c *call) detachFromParent(ctx context.Context, p *pool.Pool) error {
 		if other, _ := parent.Stored(name); applies && value != other {
 			list = append(list, zfs.Setting{Name: name, Value: value})
 		}
+	}
+	sync, _ := c.dataset.Value("sync")
+	if inherited, _ := parent.Value("sync"); inherited == "disabled" && sync != inherited {
+		if c.isDisk() {
+			sync = "always" // a publication would choose this, but only over an inherited value
+		}
+		list = append(list, zfs.Setting{Name: "sync", Value: sync})
 	}
 	if c.dataset.Bytes("quota") > 0 {
 		list = append(list, zfs.Setting{Name: "quota", Value: "none"})

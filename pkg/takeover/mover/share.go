@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io/fs"
+	"os"
 	"path"
-	"slices"
+	"path/filepath"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -30,21 +31,24 @@ func (c *call) checkOldShare(ctx context.Context) error {
 	if dir != mountpoint {
 		return refusal("%s is still mounted at %s: wait until its pod is gone", c.dataset.Name, dir)
 	}
-	return cmp.Or(c.NFS.CheckIdle(dir), c.checkOtherExports(ctx, dir))
+	return cmp.Or(c.NFS.CheckIdle(dir), checkOtherExports(dir))
 }
 
 // checkOtherExports finds the lines of /etc/exports that would outlast sharenfs=off.
-func (c *call) checkOtherExports(ctx context.Context, dir string) error {
-	sharenfs, _ := c.dataset.Value("sharenfs")
-	isOther := func(e export.Foreign) bool {
-		return strings.HasPrefix(e.Source, dir+"/") || e.Source == dir && sharenfs == "off"
+func checkOtherExports(dir string) error {
+	files, err := filepath.Glob("/etc/exports.d/*.exports")
+	if err != nil {
+		return err
 	}
-	for _, exporter := range c.Volumes.Publisher().Exporters(volume.Filesystem) {
-		list, err := exporter.ListForeign(ctx)
-		if i := slices.IndexFunc(list, isOther); i >= 0 {
-			return refusal("the export %s does not come from the property sharenfs: remove it from /etc/exports", list[i].Name)
-		} else if err != nil {
+	for _, file := range append(files, "/etc/exports") {
+		text, err := os.ReadFile(file)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
+		}
+		for line := range strings.Lines(string(text)) {
+			if words := strings.Fields(line); len(words) > 0 && path.Base(file) != "zfs.exports" && strings.HasPrefix(strings.Trim(words[0], `"`)+"/", dir+"/") {
+				return refusal("%s exports %s too: remove that line, and run `exportfs -r`", file, words[0])
+			}
 		}
 	}
 	return nil

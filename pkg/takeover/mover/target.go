@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -40,8 +42,8 @@ func (c *call) checkOldTarget(ctx context.Context) error {
 		return errors.Join(findErr, err)
 	case len(users) > 0:
 		return refusal("%s is still used by %s", c.dataset.Name, volume.ShortList(users))
-	case disk == nil && c.Source.Share != "" && c.GUID == "" && !c.IsHostChosen:
-		return refusal("no target serves %s, so it may be a copy: if it is the live data, name the host with --host", c.dataset.Name)
+	case disk == nil && c.Source.Share != "" && !c.IsHostChosen:
+		return refusal("no target serves %s, so it may be a copy, and an undo could not serve it: restore the target, or import this claim alone with --host", c.dataset.Name)
 	case disk == nil:
 		return nil
 	case !strings.EqualFold(disk.Target(), c.Source.Share):
@@ -77,15 +79,31 @@ func (c *call) changeTarget(ctx context.Context, change func(oldtarget.Kernel) e
 		return err
 	}
 	defer release()
-	// If the host has not restored its targets at boot, saving would lose all of them.
-	if exists, err := c.kernel(ctx).HasTarget(*c.journal.Disk); err != nil || !exists {
-		return cmp.Or(err, change(c.kernel(ctx)))
-	}
+	doubt := c.checkTargetsComplete(ctx)
 	if err := change(c.kernel(ctx)); err != nil {
 		return err
 	}
-	if _, err := c.Runner.Run(ctx, run.Cmd{Tool: "targetcli", Args: []string{"saveconfig"}}); err != nil {
+	if doubt != nil {
+		c.note("the targets were not saved for the next boot, because %v: check them, and then run `targetcli saveconfig`", doubt)
+	} else if _, err := c.Runner.Run(ctx, run.Cmd{Tool: "targetcli", Args: []string{"saveconfig"}}); err != nil {
 		c.note("run `targetcli saveconfig` on the storage host before its next boot, because Tarn could not: %v", err)
 	}
 	return nil
+}
+
+// checkTargetsComplete detects a boot that has not restored all targets, for example because their zvols were locked.
+// Saving would then drop the disks of the claims that stay with the old driver.
+func (c *call) checkTargetsComplete(ctx context.Context) error {
+	if exists, err := c.kernel(ctx).HasTarget(*c.journal.Disk); err != nil || !exists {
+		return cmp.Or(err, fmt.Errorf("the target %s is missing", c.journal.Disk.Target()))
+	}
+	empty, listErr := c.kernel(ctx).EmptyTargets()
+	journals, err := c.ZFS.FindByProperty(ctx, volume.PropImport)
+	imports := strings.Join(slices.Collect(maps.Keys(journals)), "")
+	for _, name := range empty {
+		if err == nil && !strings.Contains(imports, "/"+name+"/") {
+			return fmt.Errorf("the target %s has no disk", name)
+		}
+	}
+	return errors.Join(listErr, err)
 }

@@ -152,6 +152,7 @@ func (c *call) dropHiddenSnapshots(ctx context.Context) error {
 		if _, name, _ := zfs.CutSnapshot(s.Name); record.IsHiddenName(name) {
 			err = errors.Join(err, c.ZFS.DestroyDeferred(ctx, s.Name))
 		} else if record.IsScheduled(name) {
+			c.keepsScheduled = true
 			c.note("the scheduled snapshots of %s stay, and no longer expire", c.dataset.Name)
 		} else if bookmark, ok := strings.CutPrefix(s.Name, c.dataset.Name+"#"); ok && strings.HasPrefix(bookmark, record.BackupBookmark) {
 			err = errors.Join(err, c.ZFS.DestroyBookmark(ctx, c.dataset.Name, bookmark))
@@ -167,6 +168,10 @@ func (c *call) restoreProperties(ctx context.Context) error {
 		wanted[name] = ""
 	}
 	delete(wanted, volume.PropImport)
+	if quota, held := class.ParseBytes(wanted["quota"]), c.dataset.Bytes("usedbysnapshots"); quota > 0 && c.keepsScheduled {
+		wanted["quota"] = strconv.FormatInt(quota+held, 10)
+		c.note("the quota of %s counts snapshots, so it has grown by their %s", c.dataset.Name, volume.Size(held).Rounded())
+	}
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		if now, _ := c.dataset.Own(name); now != wanted[name] {
 			if err := c.restoreProperty(ctx, name, wanted[name]); err != nil {

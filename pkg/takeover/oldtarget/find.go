@@ -94,6 +94,18 @@ func (k Kernel) HasTarget(d Disk) (bool, error) {
 	return exists, err
 }
 
+// EmptyTargets returns the names of the targets that have a portal group without a LUN.
+func (k Kernel) EmptyTargets() (names []string, _ error) {
+	groups, err := k.below(fabricDir, "", "tpgt_")
+	for _, group := range groups {
+		luns, failure := k.below(group, "lun", "lun_")
+		if err = errors.Join(err, failure); len(luns) == 0 {
+			names = append(names, path.Base(path.Dir(group)))
+		}
+	}
+	return names, err
+}
+
 // Find returns nil if the device has no backstore. It refuses a target that serves anything else too.
 func (k Kernel) Find(device string) (*Disk, error) {
 	backstore, err := k.backstoreOf(device)
