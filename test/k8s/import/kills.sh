@@ -78,10 +78,11 @@ a-claim-returns-with-its-old-class() {
   await delete -n lab pvc/files
   claim lab files zfs-nfs | apply
   await-bound lab files
-  exits 0 -n lab files --storage-class tarn-nfs
-  said 'class zfs-nfs'
+  exits 1 -n lab files --storage-class tarn-nfs
+  said 'old class "zfs-nfs"'
   are-imported lab zfs-nfs files
   has-note files "tank/csi/$(new-volume lab files)"
+  returns files
 }
 
 # A finish cannot be undone, so each run continues the last one, and gets one step further.

@@ -90,9 +90,10 @@ volumes() {
   local fields='{.metadata.name} {.status.phase} {.spec.persistentVolumeReclaimPolicy} {.spec.csi} {.metadata.annotations.tarn-csi\.github\.io/import}'
   kubectl get pv -o jsonpath="{range .items[*]}$fields{'\n'}{end}"
 }
-# host prints the datasets, shares and targets. Each line names its volume. It omits the snapshots of Tarn's schedules.
+# host prints the datasets, shares and targets. Each line names its volume. It omits the snapshots of Tarn's schedules,
+# and two default values that ZFS reports as local once they have been set.
 host() {
-  on-host bash -e <<'SCRIPT' | sed '/@tarn-auto/d' | sort
+  on-host bash -e <<'SCRIPT' | sed -E '/@tarn-auto/d; /\t(canmount\ton|refquota\t0)$/d' | sort
 zfs get -Hp -o name,property,value guid
 zfs get -Hp -o name,property,value -t filesystem,volume -s local all
 cat /var/lib/nfs/etab

@@ -24,16 +24,17 @@ give-Tarn-another-port() {
 
 obstacles-change-nothing() {
   exits 1 -n attic --storage-class tarn-nfs --dry-run
-  said 'archive.*ZFS pool.*builds.*diary.*importFrom.*payroll.*encryption root.*photos.*monday.*restored'
+  said 'archive: .*ZFS pool.*diary: .*importFrom.*ledger: .*encryption root.*photos: .*monday'
   exits 1 -n attic builds --storage-class tarn-ext4
-  said ' btrfs'
-  are-unchanged attic archive builds diary payroll photos restored
+  said 'holds ext2'
+  are-unchanged attic archive builds diary ledger payroll photos restored
 }
 
+# payroll has its own key, whereas ledger depends on the key of its parent.
 a-clone-passes-the-claims-with-obstacles() {
   exits 1 -n attic --storage-class tarn-nfs
-  are-unchanged attic archive builds diary payroll photos
-  are-imported attic tarn-nfs restored
+  are-unchanged attic archive builds diary ledger photos
+  are-imported attic tarn-nfs restored payroll
   prints '^$' field attic pvc/restored .spec.dataSource
   exits 0 -n attic photos --storage-class tarn-nfs --leave-snapshots
   are-imported attic tarn-nfs photos

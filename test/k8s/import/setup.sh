@@ -25,6 +25,10 @@ for parent in k8s openebs private; do zfs create "tank/$parent"; done
 truncate -s 256M /var/tmp/slow
 zpool create slow /var/tmp/slow
 head -c 32 /dev/urandom >/run/volume.key
+zfs create -o encryption=on -o keyformat=raw -o keylocation=file:///run/volume.key tank/secret
+# Tarn compares the node of a ZFSVolume with the host's name.
+echo '127.0.1.1 storage-1' >>/etc/hosts
+hostname storage-1
 SCRIPT
   on-host "$here/../../../hack/k8s/other-drivers" "/mnt/$(basename "$(dirname "$(type -P kubectl)")")" /mnt/run
   for driver in "${drivers[@]}"; do eventually prints "$driver" field default csinode/storage-1 '.spec.drivers[*].name'; done
@@ -41,9 +45,10 @@ they-create-volumes() {
     class zfs-iscsi org.democratic-csi.iscsi 'fsType: ext4'
     class openebs-dataset $localpv 'poolname: tank/openebs, fstype: zfs, recordsize: 16k, compression: "off"'
     class openebs-zvol $localpv 'poolname: tank/openebs, fstype: ext4'
-    class openebs-btrfs $localpv 'poolname: tank/openebs, fstype: btrfs'
+    class openebs-ext2 $localpv 'poolname: tank/openebs, fstype: ext2'
     class openebs-slow $localpv 'poolname: slow, fstype: zfs'
     class openebs-private $localpv 'poolname: tank/private, fstype: zfs'
+    class openebs-secret $localpv 'poolname: tank/secret, fstype: zfs'
     class openebs-encrypted $localpv 'poolname: tank/openebs, fstype: zfs, encryption: "on", keyformat: raw, keylocation: "file:///run/volume.key"'
     printf '%s\n' --- '{apiVersion: snapshot.storage.k8s.io/v1, kind: VolumeSnapshotClass, metadata: {name: zfs-nfs},
       driver: org.democratic-csi.nfs, deletionPolicy: Delete}'
@@ -56,9 +61,10 @@ they-create-volumes() {
     claim shop queue openebs-zvol
     claim lab queue openebs-zvol
     claim attic photos zfs-nfs
-    claim attic builds openebs-btrfs
+    claim attic builds openebs-ext2
     claim attic archive openebs-slow
     claim attic diary openebs-private
+    claim attic ledger openebs-secret
     claim attic payroll openebs-encrypted
   } | apply
   await-bound attic photos
@@ -80,6 +86,7 @@ SCRIPT
   start-shop
   shop-writes 1
   record before
+  on-host mkfs.ext2 -q "/dev/zvol/$(old-dataset attic builds)" # saves the start of another pod
 }
 
 install-Tarn-beside-them() {

@@ -3,7 +3,7 @@ controller: {nodeName: storage-1}
 nodeNetworks: [192.0.2.0/24]
 pools:
 - {name: tank, parent: tank/csi, addresses: [192.0.2.10]}
-controllerConfig: {importFrom: [tank/k8s, tank/openebs, slow]}
+controllerConfig: {importFrom: [tank/k8s, tank/openebs, tank/secret, slow]}
 commonParameters: {snapshots: yearly=2}
 storageClasses:
 - name: tarn-nfs
