@@ -79,7 +79,7 @@ func (pb *Publisher) UsesCredentials() bool {
 
 // LiveClients returns the addresses of the clients that might be using a filesystem. It consults
 // the kernel's exports in addition to the cached publications, because the cache is incomplete
-// right after startup.
+// right after startup. The address 0.0.0.0 stands for an export to a network or a name, such as another driver's.
 func (pb *Publisher) LiveClients(ctx context.Context) ([]netip.Addr, error) {
 	list := pb.pools.Publications().FilesystemClients()
 	for _, e := range pb.Exporters(volume.Filesystem) {
@@ -90,6 +90,8 @@ func (pb *Publisher) LiveClients(ctx context.Context) ([]netip.Addr, error) {
 		for _, client := range clients {
 			if a, err := netip.ParseAddr(client); err == nil {
 				list = append(list, a)
+			} else {
+				list = append(list, netip.IPv4Unspecified())
 			}
 		}
 	}

@@ -27,7 +27,8 @@ func (r *Releaser) dropClientState(dir string, alive []netip.Addr) error {
 		return err
 	}
 	return r.eachClientOf(dir, func(client string, addr netip.Addr, file string) error {
-		if slices.Contains(alive, addr) && !hasLapsed(client) {
+		mayUseOthers := slices.Contains(alive, addr) || slices.Contains(alive, netip.IPv4Unspecified()) && usesSeveralFilesystems(client)
+		if mayUseOthers && !hasLapsed(client) {
 			return openFileError(addr, file)
 		}
 		// Expiring drops the client's state on all volumes. That is safe, because no volume is
@@ -47,6 +48,18 @@ func (r *Releaser) CheckIdle(dir string) error {
 		}
 		return openFileError(addr, file)
 	})
+}
+
+// usesSeveralFilesystems also reports true if the client's state is unreadable.
+func usesSeveralFilesystems(client string) bool {
+	text, err := os.ReadFile(filepath.Join(client, "states"))
+	devices := map[string]bool{}
+	for _, state := range splitStates(string(text)) {
+		if m := superblock.FindStringSubmatch(state); m != nil {
+			devices[m[1]] = true
+		}
+	}
+	return err != nil || len(devices) > 1
 }
 
 func openFileError(addr netip.Addr, file string) error {

@@ -123,6 +123,14 @@ func TestLostClientIsExpiredAlthoughItsAddressIsInUse(t *testing.T) {
 	}
 }
 
+func TestClientOfAnotherDriversShareKeepsItsLocks(t *testing.T) {
+	h, dir := newHost(t), t.TempDir()
+	ctl := h.client("1", "127.0.0.1:754", dir)
+	if err := h.dropClientState(dir, []netip.Addr{netip.IPv4Unspecified()}); err == nil || h.CheckIdle(dir) == nil || h.read(ctl) != "" {
+		t.Errorf("got %v and the command %q", err, h.read(ctl))
+	}
+}
+
 func TestClientAddress(t *testing.T) {
 	h := newHost(t)
 	path := filepath.Join(h.proc, "info")
