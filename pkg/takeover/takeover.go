@@ -74,6 +74,8 @@ type Answer struct {
 	// Dataset is the dataset's name before the step. It is empty if the host lacks the dataset.
 	Dataset string `json:"dataset,omitempty"`
 	GUID    string `json:"guid,omitempty"`
+	// IsDeleted is true if the imported volume is in the trash.
+	IsDeleted bool `json:"deleted,omitempty"`
 	// Obstacles has the reasons why a check has failed.
 	Obstacles []string `json:"obstacles,omitempty"`
 	Notes     []string `json:"notes,omitempty"`

@@ -146,7 +146,7 @@ func importShare(t *testing.T) {
 	removeSnapshot()
 	l.down()
 	tarn(t, "trash", "restore", "shop/data")
-	v.do(takeover.Return)
+	v.wantAnswer(takeover.Return, nil, "@before-tarn.")
 	l.remove() // a late deletion must not reach the dataset
 	v.wantFiles(v.request.Source.Share, "data", "kept")
 	if got, want := v.ownProperties(), strings.Replace(before, "64M", "128M", 1); got != want || !strings.Contains(realhost.Sh(t, "exportfs"), v.request.Source.Share) {

@@ -58,7 +58,9 @@ func (a *adoption) readClass(ctx context.Context) error {
 // importSettings returns the properties that CreateVolume would add for the class and the claim.
 func (a *adoption) importSettings(p class.Params, bytes int64) ([]zfs.Setting, error) {
 	policy, policyErr := record.PolicySettings(a.class.Policy, time.Now())
-	assignment, assignmentErr := record.Assignment{Cluster: a.request.Import.Cluster}.Settings()
+	// These properties are left from the volume of an undone import.
+	earlier := record.Restored{}.Replacing(record.UUIDOf(a.dataset)).Replacing(record.ReadRestored(a.dataset).Predecessors...)
+	assignment, assignmentErr := record.ClaimSettings(volume.Owner{}, record.Assignment{Cluster: a.request.Import.Cluster}, earlier)
 	list, err := record.NewClaims(p, a.request.Import.ClaimedBytes, bytes).AppendTo(slices.Concat(policy, assignment))
 	if p.Kind() == volume.Disk && err == nil { // no node may ever format it
 		var content []zfs.Setting

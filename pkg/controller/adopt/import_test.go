@@ -2,6 +2,7 @@ package adopt_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
@@ -38,6 +40,25 @@ func TestImportedDiskGetsItsClass(t *testing.T) {
 	if fmt.Sprint(planned) != fmt.Sprint(v) || v.Context[volume.ContextFSType] != "xfs" || stored.Policy.Snapshots.Daily != 7 || stored.Params.KeepDeleted != time.Hour ||
 		stored.NewRoot() != nil || content.Format("a") != volume.FormatNever || record.ReadOwner(stored.Dataset).String() != "shop/data" || stored.Assignment().Cluster != "c" {
 		t.Errorf("planned %+v, got %+v", planned, stored)
+	}
+}
+
+func TestSecondImportOfAFilesystem(t *testing.T) {
+	e, first := rig.New(t), volume.NewUUID()
+	link, err := record.Restored{}.Replacing(first).Setting()
+	rig.Must(t, err)
+	makeHome(e, "tank/old", link, zfs.Setting{Name: volume.PropImport, Value: "{}"})
+	r := importOf("tank/old", nil)
+	r.DryRun = false
+	v, err := e.NewAdopter(e.Devices()).Adopt(t.Context(), r)
+	rig.Must(t, err)
+	d, err := e.Pool.Get(t.Context(), rig.Parent+"/old")
+	if err != nil || record.FilesystemIDOf(d) == "" || !slices.Equal(record.ReadRestored(d).Predecessors, []string{first}) {
+		t.Errorf("the volume keeps the old file handles, or lacks its predecessor: %v, %v", d, err)
+	}
+	rig.Must(t, e.Delete(t.Context(), v.ID))
+	if trash, err := e.Trash().ListPool(t.Context(), e.Pools().Find("tank")); len(trash) != 1 || !trash[0].Expires.IsZero() {
+		t.Errorf("the trash has %+v (%v)", trash, err)
 	}
 }
 

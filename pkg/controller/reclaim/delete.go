@@ -83,7 +83,7 @@ func (rc *Reclaimer) remove(ctx context.Context, p *pool.Pool, r *record.Volume)
 	if err := rc.publisher.Local().EnsureUnused(ctx, p, r); err != nil {
 		return err
 	}
-	if keep, known := r.Retention(); keep > 0 || !known {
+	if keep, known := r.Retention(); keep > 0 || !known || r.HasOpenImport() {
 		return rc.destroyer.RemoveDataset(ctx, p, r, rc.bin.Put)
 	}
 	return rc.bin.WithRoom(ctx, func() error { return rc.destroyer.RemoveDataset(ctx, p, r, rc.destroyer.DestroyOrHide) }, trash.NeedsBytes(p, 0))

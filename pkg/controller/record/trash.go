@@ -40,6 +40,13 @@ func ReadTrashMark(d zfs.Dataset) *TrashMark {
 // the last writes.
 func (r *Volume) IsGuarded() bool { return r.MayRebind() || r.Trash != nil && r.Trash.IsClaimed }
 
+// HasOpenImport reports whether the volume's import can still be undone. Such a volume always goes into the trash, and
+// does not expire there, because a GitOps tool can delete its claim in order to change the class.
+func (r *Volume) HasOpenImport() bool {
+	_, exists := r.Dataset.Own(volume.PropImport)
+	return exists
+}
+
 // Retention returns how long the volume must stay in the trash after its deletion. The second
 // result is false if the stored request is too damaged to show that. Retention reads the request
 // itself, because r.Params can be empty if another property is damaged.
@@ -59,8 +66,7 @@ func (r *Volume) Retention() (time.Duration, bool) {
 	}
 	p, err := class.FromCanonical(stored.Parameters)
 	isKnown := err == nil && p.Protocol != ""
-	// A GitOps tool can delete an imported claim in order to change its class.
-	if _, isImporting := r.Dataset.Own(volume.PropImport); isKnown && (r.MayRebind() || isImporting) {
+	if isKnown && r.MayRebind() {
 		return class.KeepForRebind, true
 	}
 	return 0, isKnown

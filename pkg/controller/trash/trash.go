@@ -21,7 +21,7 @@ func (b *Bin) moveToTrash(ctx context.Context, p *pool.Pool, r *record.Volume) e
 	now := time.Now().UTC()
 	r.Trash = &record.TrashMark{At: now}
 	keep, known := r.Retention()
-	if known {
+	if known && !r.HasOpenImport() {
 		r.Trash.Until = now.Add(keep)
 	}
 	mark, err := r.Trash.Setting()

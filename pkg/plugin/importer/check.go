@@ -23,11 +23,11 @@ func (j *job) check(ctx context.Context) error {
 	if j.Action == Finish {
 		return j.checkFinish(ctx)
 	}
-	if j.Action == Import && j.journal.IsDone {
+	if j.Action == Import && (j.journal.IsDone || j.journal.Action == Finish) {
 		// The late step of an overtaken undo can have returned the dataset.
 		if err := j.checkOnHost(ctx, takeover.Locate); err != nil || !j.isAtOldParent() {
 			j.idle = "imported"
-			return cmp.Or(err, j.checkClassOfClaim())
+			return cmp.Or(err, j.checkClaimHasData(), j.checkClassOfClaim())
 		}
 	}
 	if err := j.checkObjects(); err != nil {
@@ -59,9 +59,9 @@ func (j *job) checkProgress(ctx context.Context) error {
 	switch last := j.journal; {
 	case last.Driver != j.Driver:
 		return fmt.Errorf("its import belongs to another installation: pass --driver %s", last.Driver)
-	case last.Action == Finish && j.Action != Finish:
+	case last.Action == Finish && j.Action == Undo:
 		return errors.New("--finish has begun, which ends the undo: repeat it")
-	case j.Action == Finish && last.Action != Finish && last.isUnderWay():
+	case j.Action == Finish && last.isUnderWay():
 		return fmt.Errorf("its %s is incomplete: repeat that first", last.Action)
 	case last.Action != "":
 	case j.theirs.Spec.CSI.Driver == j.Driver && j.Action == Undo:
@@ -231,6 +231,20 @@ func (j *job) checkClassOfClaim() error {
 	if j.isBoundTo(j.ours) && j.claim.Spec.StorageClassName != j.journal.Class {
 		return fmt.Errorf("it has its data, but has returned with the old class %q: change the class to %s in its manifest, and then undo and repeat the import",
 			j.claim.Spec.StorageClassName, j.journal.Class)
+	}
+	return nil
+}
+
+// checkClaimHasData detects a claim that has been replaced since its import, and so has another volume.
+func (j *job) checkClaimHasData() error {
+	switch {
+	case j.claim == nil || j.theirs == nil:
+	case j.answer.IsDeleted:
+		return fmt.Errorf("the claim has been replaced, and its imported data is in the trash: see `kubectl tarn trash list`, or if that is intended, delete the PersistentVolume %s", j.theirs.Name)
+	case j.answer.Dataset == "":
+		return fmt.Errorf("no selected host has the imported dataset: if the claim has since come from a backup, delete the PersistentVolume %s", j.theirs.Name)
+	case j.ours != nil && !j.isBoundTo(j.ours):
+		return fmt.Errorf("the claim has been replaced, and its imported data is in the PersistentVolume %s", j.ours.Name)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -19,12 +20,10 @@ func (j *job) checkFinish(ctx context.Context) error {
 		return err
 	case j.isAtOldParent():
 		return errors.New("the dataset is below its old parent again: repeat the import")
-	case j.answer.Dataset == "" && j.isBoundTo(j.ours) && j.theirs != nil:
-		return errors.New("no selected host has the imported dataset: if the volume has since come from a backup, delete the old PersistentVolume first")
 	case j.theirs == nil: // the remedy for a wrong class is an undo, which needs that volume
 		return nil
 	}
-	return j.checkClassOfClaim()
+	return cmp.Or(j.checkClaimHasData(), j.checkClassOfClaim())
 }
 
 // beginFinish ends the undo before anything is removed that it needs.

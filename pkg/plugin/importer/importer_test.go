@@ -44,6 +44,9 @@ func (w *world) complete(action Action) {
 	w.want(claimKey, "spec storageClassName", class)
 	w.want(claimKey, "metadata labels app", "db")
 	w.want(claimKey, "metadata annotations "+annotation, "")
+	if action == Import && w.objects[oldKey] != nil {
+		w.want(oldKey, "status phase", "Released")
+	}
 	for _, key := range gone {
 		w.want(key, "metadata name", "")
 	}
@@ -170,6 +173,19 @@ func TestChangesDuringAnImport(t *testing.T) {
 		w.complete(Import)
 		w.isMoved = false
 		w.wantOutput(Finish, "old parent again")
+		w.complete(Import)
+	})
+	inWorld(t, "claim replaced afterwards", func(w *world) {
+		w.complete(Import)
+		w.put(newKey, "spec: {persistentVolumeReclaimPolicy: Retain}")
+		w.put(claimKey, "{metadata: {uid: other}, spec: {volumeName: empty}}")
+		w.wantOutput(Import, "has been replaced")
+		w.wantOutput(Finish, "has been replaced")
+	})
+	inWorld(t, "late undo during the finish", func(w *world) {
+		w.complete(Import)
+		w.runUntil(Finish, 2, kill)
+		w.isMoved = false
 		w.complete(Import)
 	})
 	inWorld(t, "name taken", func(w *world) {

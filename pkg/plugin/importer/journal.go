@@ -48,7 +48,7 @@ func readJournal(volumes ...*kubectl.Volume) (stored journal, _ error) {
 	return stored, nil
 }
 
-func (s journal) isUnderWay() bool { return s.Action != "" && !s.IsDone }
+func (s journal) isUnderWay() bool { return (s.Action == Import || s.Action == Undo) && !s.IsDone }
 
 func (s journal) annotations() (kubectl.Fields, error) {
 	text, err := json.Marshal(s)

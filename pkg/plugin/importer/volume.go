@@ -32,7 +32,13 @@ func (j *job) reserve(ctx context.Context) error {
 	if err := j.read(ctx); err != nil {
 		return err
 	}
-	_, to := j.ends()
+	from, to := j.ends()
+	if from != nil && from.Spec.ClaimRef.UID == "" && !j.isBoundTo(from) {
+		// A command in the other direction has reserved this volume. A UID that no claim has releases it.
+		if err := j.patch(ctx, from, kubectl.Fields{}, kubectl.Fields{"claimRef": kubectl.Fields{"uid": from.UID}}); err != nil {
+			return err
+		}
+	}
 	if j.isBoundTo(to) && !j.claim.IsDeleted() {
 		return nil
 	}

@@ -18,7 +18,9 @@ func (c *call) finish(ctx context.Context) error {
 	if c.journal == nil {
 		return nil
 	}
-	if disk := c.journal.Disk; disk != nil && c.isOriginal() {
+	if disk := c.journal.Disk; disk != nil && !c.isOriginal() {
+		c.note("the pool has migrated, so remove the target %s on its first host with targetcli", disk.Target())
+	} else if disk != nil {
 		err := c.changeTarget(ctx, func(k oldtarget.Kernel) error { return k.RemoveTarget(*disk) })
 		if fault.Kind(err) == fault.Precondition {
 			c.note("%v, so it stays", err)
@@ -26,8 +28,8 @@ func (c *call) finish(ctx context.Context) error {
 			return err
 		}
 	}
-	if _, isLive := c.pool.ReadChild(c.dataset); !isLive {
-		c.note("the volume has been deleted, and the safety snapshot keeps its data: see `tarn trash list`, and once you no longer need it, run `zfs destroy %s`", c.dataset.Name+safetySnapshot)
+	if c.answer.IsDeleted {
+		c.note("the volume is in the trash, where it does not expire: to free its space, run `zfs destroy %s`, and then empty it from the trash", c.dataset.Name+safetySnapshot)
 		return c.dropJournal(ctx)
 	}
 	return c.forget(ctx)

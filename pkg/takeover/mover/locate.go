@@ -33,6 +33,10 @@ func (c *call) locate(ctx context.Context) error {
 		return unread
 	}
 	c.answer.Dataset, c.answer.GUID = c.dataset.Name, guidOf(c.dataset)
+	if c.pool != nil {
+		_, isLive := c.pool.ReadChild(c.dataset)
+		c.answer.IsDeleted = !isLive
+	}
 	return c.checkCluster()
 }
 

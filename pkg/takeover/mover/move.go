@@ -19,6 +19,9 @@ import (
 // deletion of the claim.
 const safetySnapshot = "@tarn-import"
 
+// keptSnapshot starts the name of a safety snapshot after an undo.
+const keptSnapshot = "@before-tarn."
+
 // changedProperties lists what an adoption or a publication can change, other than the shares.
 var changedProperties = []string{"canmount", "devices", "mountpoint", "quota", "refquota", "setuid", "sync", "volmode"}
 

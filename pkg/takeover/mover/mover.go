@@ -60,8 +60,8 @@ type call struct {
 	journal *journal
 	// pool is nil while the dataset is below its old parent.
 	pool *pool.Pool
-	// keepsScheduled is true if a returned dataset has snapshots from Tarn's schedule.
-	keepsScheduled bool
+	// keepsSnapshots is true if a returned dataset has snapshots that Tarn has taken.
+	keepsSnapshots bool
 }
 
 var steps = map[takeover.Step]func(*call, context.Context) error{

@@ -89,7 +89,8 @@ func (c *call) restoreOldShare(ctx context.Context) error {
 	if c.journal.Disk != nil {
 		return c.attachTarget(ctx)
 	}
-	if !c.journal.WasMounted {
+	// A boot in the middle of a move can have mounted a dataset that its driver mounts by itself.
+	if !c.journal.WasMounted || c.journal.Properties["mountpoint"] == "legacy" {
 		return nil
 	}
 	return pool.WrapError(c.ZFS.MountAndShare(ctx, c.dataset.Name), "share %s again", c.dataset.Name)

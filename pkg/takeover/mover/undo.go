@@ -85,7 +85,7 @@ func (c *call) giveBack(ctx context.Context) error {
 	if c.journal == nil { // Prepare can have ended after the snapshot
 		return c.dropSafetySnapshot(ctx)
 	}
-	for _, step := range []func(context.Context) error{c.dropHiddenSnapshots, c.restoreProperties, c.restoreOldShare, c.forget} {
+	for _, step := range []func(context.Context) error{c.keepSafetySnapshot, c.dropHiddenSnapshots, c.restoreProperties, c.restoreOldShare, c.forget} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -106,7 +106,7 @@ func (c *call) leavePool(ctx context.Context) error {
 		return err
 	}
 	c.journal.grow(r.SizeBytes)
-	if err := c.remember(ctx); err != nil {
+	if err := cmp.Or(c.linkBackups(r), c.remember(ctx)); err != nil {
 		return err
 	}
 	if err := c.ZFS.Rename(ctx, r.Dataset.Name, c.journal.From); err != nil {
@@ -115,9 +115,22 @@ func (c *call) leavePool(ctx context.Context) error {
 	c.Log.WithFields(logrus.Fields{"volume": r.ID.String(), "dataset": c.journal.From}).Info("returned volume to its old driver")
 	c.pool.Index.RemoveVolume(r)
 	if c.pool.ImportState().Role.IsCopied() {
-		c.note("the standby keeps its copy of volume %s, and reports it as vanished", r.ID)
+		c.note("the standby keeps its copy of the volume, which no longer gets changes: remove it there with `tarn pool discard %s %s`", r.ID.Pool, r.ID.Component)
 	}
 	return c.reload(ctx, c.journal.From)
+}
+
+// linkBackups leaves the volume's UUID on the dataset. The volume of a later import then counts as its successor,
+// so that no restore or rebind prefers the older backups.
+func (c *call) linkBackups(r *record.Volume) error {
+	earlier := record.ReadRestored(r.Dataset).Predecessors
+	if _, hasBackups := r.Dataset.Own(volume.PropBackup); !hasBackups && r.Policy.Backup == "" && len(earlier) == 0 {
+		return nil
+	}
+	c.note("Tarn no longer backs the claim up, and keeps its existing backups")
+	s, err := record.Restored{}.Replacing(r.UUID).Replacing(earlier...).Setting()
+	c.journal.Properties[s.Name] = s.Value
+	return err
 }
 
 func (c *call) release(ctx context.Context, r *record.Volume) error {
@@ -145,14 +158,31 @@ func (j *journal) grow(sizeBytes int64) {
 	j.SizeBytes = sizeBytes
 }
 
+// keepSafetySnapshot renames the snapshot if the data has changed under Tarn, which may be the reason for the undo.
+// The next import would replace it under its usual name.
+func (c *call) keepSafetySnapshot(ctx context.Context) error {
+	name := c.dataset.Name + safetySnapshot
+	if _, err := c.ZFS.Get(ctx, name); errors.Is(err, zfs.ErrNotExist) || len(c.journal.Properties) == 0 {
+		return nil
+	}
+	written, err := c.ZFS.WrittenSince(ctx, name)
+	if err == nil && written > 0 {
+		err = c.ZFS.Rename(ctx, name, c.dataset.Name+keptSnapshot+strconv.FormatInt(c.journal.Since, 10))
+	}
+	return pool.WrapError(err, "keep the snapshot %s", name)
+}
+
 // dropHiddenSnapshots keeps the scheduled snapshots, because they can hold the only copy of a deleted file.
 func (c *call) dropHiddenSnapshots(ctx context.Context) error {
 	history, err := c.ZFS.History(ctx, c.dataset.Name)
 	for _, s := range history {
 		if _, name, _ := zfs.CutSnapshot(s.Name); record.IsHiddenName(name) {
 			err = errors.Join(err, c.ZFS.DestroyDeferred(ctx, s.Name))
+		} else if strings.Contains(s.Name, keptSnapshot) {
+			c.keepsSnapshots = true
+			c.note("the snapshot @%s has the data from before the import: destroy it when you no longer need it", name)
 		} else if record.IsScheduled(name) {
-			c.keepsScheduled = true
+			c.keepsSnapshots = true
 			c.note("the scheduled snapshots of %s stay, and no longer expire", c.dataset.Name)
 		} else if bookmark, ok := strings.CutPrefix(s.Name, c.dataset.Name+"#"); ok && strings.HasPrefix(bookmark, record.BackupBookmark) {
 			err = errors.Join(err, c.ZFS.DestroyBookmark(ctx, c.dataset.Name, bookmark))
@@ -165,10 +195,10 @@ func (c *call) dropHiddenSnapshots(ctx context.Context) error {
 func (c *call) restoreProperties(ctx context.Context) error {
 	wanted := maps.Clone(c.journal.Properties)
 	for _, name := range c.dataset.OwnPropertyNames(volume.PropPrefix) {
-		wanted[name] = ""
+		wanted[name] = c.journal.Properties[name]
 	}
 	delete(wanted, volume.PropImport)
-	if quota, held := class.ParseBytes(wanted["quota"]), c.dataset.Bytes("usedbysnapshots"); quota > 0 && c.keepsScheduled {
+	if quota, held := class.ParseBytes(wanted["quota"]), c.dataset.Bytes("usedbysnapshots"); quota > 0 && c.keepsSnapshots && held > quota/10 {
 		wanted["quota"] = strconv.FormatInt(quota+held, 10)
 		c.note("the quota of %s counts snapshots, so it has grown by their %s", c.dataset.Name, volume.Size(held).Rounded())
 	}
