@@ -22,7 +22,7 @@ var pieces = []piece{
 		in(replicaTests).on("trixie").core("a migration loses no write, and old mounts cannot write after a promotion"),
 	whole("standby", 4, "standby", "TestStandby", "Upgrade Vanished Downgrade Damaged NewDisks Reinstalled LostHost").
 		in(replicaTests).core("a standby keeps what its source has lost"),
-	goTests("local", unmeasured, "local", "TestLocalConformanceV0", "TestLocalSanityV1", "TestLocalPowerLoss",
+	goTests("local", 54, "local", "TestLocalConformanceV0", "TestLocalSanityV1", "TestLocalPowerLoss",
 		"TestLocalAccess/OlderNode", "TestLocalAccess/OlderController", "TestLocalAccess/Migration", "TestLocalAccess/Promotion").
 		in(replicaTests + " test/sanity/local test/system/outage").core("a local pod loses no synced write, and cannot write to a demoted copy"),
 	whole("years", 20, "years", "TestYears", "Upgrade Protect AddHost Migration Standby Promotion Backup Restore").
