@@ -59,7 +59,10 @@ func (a *adoption) readClass(ctx context.Context) error {
 func (a *adoption) importSettings(p class.Params, bytes int64) ([]zfs.Setting, error) {
 	policy, policyErr := record.PolicySettings(a.class.Policy, time.Now())
 	// These properties are left from the volume of an undone import.
-	earlier := record.Restored{}.Replacing(record.UUIDOf(a.dataset)).Replacing(record.ReadRestored(a.dataset).Predecessors...)
+	earlier := record.Restored{Predecessors: record.ReadRestored(a.dataset).Predecessors}
+	if a.class.Policy.Backup != "" {
+		earlier = earlier.Replacing(record.UUIDOf(a.dataset))
+	}
 	assignment, assignmentErr := record.ClaimSettings(volume.Owner{}, record.Assignment{Cluster: a.request.Import.Cluster}, earlier)
 	list, err := record.NewClaims(p, a.request.Import.ClaimedBytes, bytes).AppendTo(slices.Concat(policy, assignment))
 	if p.Kind() == volume.Disk && err == nil { // no node may ever format it

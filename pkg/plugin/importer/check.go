@@ -34,7 +34,7 @@ func (j *job) check(ctx context.Context) error {
 		return err
 	}
 	j.journal = j.withCurrentClaim()
-	j.addObstacles(j.checkUnused(ctx), j.checkSnapshots(ctx))
+	j.addObstacles(j.checkUnused(ctx), j.checkSnapshots(ctx), j.checkDataVolume(ctx))
 	step := takeover.CheckUndo
 	if j.Action == Import {
 		step = takeover.CheckImport

@@ -1,13 +1,13 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/plugin/kubectl"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -15,6 +15,7 @@ import (
 
 // savedClaim is what a claim keeps, other than its name. Its dataSource would fill it again, so that is dropped.
 type savedClaim struct {
+	UID         string            `json:"uid"`
 	Labels      map[string]string `json:"labels,omitempty"`
 	Annotations map[string]string `json:"annotations,omitempty"`
 	Owners      []kubectl.Fields  `json:"owners,omitempty"`
@@ -41,14 +42,27 @@ func (j *job) withCurrentClaim() journal {
 	if !next.isUnderWay() { // later, the policy is the import's own Retain
 		next.Policy = pv.Spec.ReclaimPolicy
 	}
-	next.Claim = savedClaim{c.Labels, maps.Clone(c.Annotations), c.OwnerReferences, c.Spec.AccessModes, pv.Spec.VolumeMode, c.Spec.Resources.Requests, c.Spec.Resources.Limits}
+	next.Claim = savedClaim{c.UID, c.Labels, maps.Clone(c.Annotations), c.OwnerReferences, c.Spec.AccessModes, pv.Spec.VolumeMode, c.Spec.Resources.Requests, c.Spec.Resources.Limits}
 	maps.DeleteFunc(next.Claim.Annotations, func(key, _ string) bool { return key == annotation || slices.Contains(droppedDomains, path.Dir(key)) })
+	if earlier := j.journal.Claim; next.isUnderWay() && earlier.UID != c.UID { // someone may have recreated it from a bare manifest
+		next.Claim.UID, next.Claim.Labels, next.Claim.Annotations = earlier.UID, merged(earlier.Labels, c.Labels), merged(earlier.Annotations, next.Claim.Annotations)
+		if len(c.OwnerReferences) == 0 {
+			next.Claim.Owners = earlier.Owners
+		}
+	}
 	next.Capacity = pv.Spec.Capacity.Storage
 	next.Request.SizeBytes, next.Request.IsBlock, next.Request.Modes = bytesOf(next.Capacity), pv.Spec.VolumeMode == "Block", nil
 	for _, mode := range c.Spec.AccessModes {
 		next.Request.Modes = append(next.Request.Modes, accessModes[mode])
 	}
 	return next
+}
+
+func merged(earlier, later map[string]string) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, earlier)
+	maps.Copy(all, later)
+	return all
 }
 
 func (j *job) newClaim(owners []kubectl.Fields) kubectl.Fields {
@@ -81,7 +95,7 @@ func (j *job) deleteClaim(ctx context.Context) error {
 	if from.Spec.ReclaimPolicy != retain {
 		return fmt.Errorf("something has reset the reclaim policy of %s: pause whatever manages that PersistentVolume", from.Name)
 	}
-	if err := j.checkUnused(ctx); err != nil {
+	if err := cmp.Or(j.checkUnused(ctx), j.checkSnapshots(ctx)); err != nil {
 		return err
 	}
 	old := j.claim.Meta
@@ -131,28 +145,8 @@ func (j *job) createClaim(ctx context.Context) error {
 	return nil
 }
 
-// livingOwners omits the owners that were deleted while the claim was missing, such as a StatefulSet that has been
-// recreated with the new class. The garbage collector would delete the claim for them, and its data with it.
-func (j *job) livingOwners(ctx context.Context) (living []kubectl.Fields, _ error) {
-	for _, owner := range j.journal.Claim.Owners {
-		group, version := path.Split(fmt.Sprint(owner["apiVersion"]))
-		kind, name := fmt.Sprintf("%s.%s.%s", owner["kind"], version, strings.TrimSuffix(group, "/")), fmt.Sprint(owner["name"])
-		var found struct{ Metadata kubectl.Meta }
-		err := kubectl.Decode(ctx, j.Kube, &found, "get", "--namespace="+j.name().Namespace, "--output=json", "--ignore-not-found", "--", kind, name)
-		switch {
-		case err != nil && !kubectl.LacksResource(err):
-			return nil, fmt.Errorf("cannot read the claim's owner %s: %w", name, err)
-		case found.Metadata.UID == owner["uid"] && !found.Metadata.IsDeleted():
-			living = append(living, owner)
-		default:
-			j.addNotes(fmt.Sprintf("its owner %s %s is gone, so the claim no longer refers to it", owner["kind"], name))
-		}
-	}
-	return living, nil
-}
-
 // secureClaim prepares the return of a policy that deletes data. It changes the claim's version, so that the pending
-// deletion of an earlier command fails.
+// deletion of an earlier command fails. It also adds the metadata that a recreated claim lacks.
 func (j *job) secureClaim(ctx context.Context) error {
 	if err := j.read(ctx); err != nil {
 		return err
@@ -160,8 +154,17 @@ func (j *job) secureClaim(ctx context.Context) error {
 	if _, to := j.ends(); !j.isBoundTo(to) || j.claim.IsDeleted() {
 		return errors.New("the claim has been deleted again: pause whatever deletes it")
 	}
-	for _, value := range []any{j.journal.Command, nil} {
-		claim, err := kubectl.Patch[kubectl.Claim](ctx, j.Kube, j.claim.Meta, kubectl.Fields{"annotations": kubectl.Fields{annotation: value}}, nil)
+	j.journal = j.withCurrentClaim()
+	saved := j.journal.Claim
+	complete := kubectl.Fields{"labels": saved.Labels, "annotations": merged(saved.Annotations, map[string]string{annotation: j.journal.Command})}
+	if len(j.claim.OwnerReferences) == 0 {
+		owners, err := j.livingOwners(ctx)
+		if complete["ownerReferences"] = owners; err != nil {
+			return err
+		}
+	}
+	for _, metadata := range []kubectl.Fields{complete, {"annotations": kubectl.Fields{annotation: nil}}} {
+		claim, err := kubectl.Patch[kubectl.Claim](ctx, j.Kube, j.claim.Meta, metadata, nil)
 		if err != nil {
 			return err
 		}

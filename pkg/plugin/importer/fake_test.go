@@ -42,6 +42,8 @@ type world struct {
 	// recreated is the manifest of a claim that a GitOps tool applies whenever the claim is missing.
 	recreated string
 	refusal   string
+	// changeAnswer can alter the answers of the host.
+	changeAnswer func(*takeover.Answer)
 }
 
 func newWorld(t *testing.T) *world {
@@ -215,6 +217,9 @@ func (w *world) host(_ context.Context, r takeover.Request) (takeover.Answer, er
 	answer := takeover.Answer{Dataset: "tank/data", GUID: "7", Handle: "tank/" + r.Source.VolumeName()}
 	if !w.isMoved {
 		answer.Dataset = "tank/" + r.Source.Name
+	}
+	if w.changeAnswer != nil {
+		w.changeAnswer(&answer)
 	}
 	if slices.Contains([]takeover.Step{takeover.Locate, takeover.CheckImport, takeover.CheckUndo}, r.Step) {
 		return answer, nil

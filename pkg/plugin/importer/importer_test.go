@@ -120,6 +120,10 @@ func TestObstaclesChangeNothing(t *testing.T) {
 		"freenas-nfs, but only": {oldKey, "spec: {csi: {volumeAttributes: {provisioner_driver: freenas-nfs}}}"},
 		"no undo would":         {oldKey, "metadata: {deletionTimestamp: now}"},
 		"run its pod":           {claimKey, "status: {capacity: {storage: 1Mi}}"},
+		"is read-only":          {oldKey, "spec: {csi: {readOnly: true}}"},
+		"to another driver":     {newKey, "spec: {csi: {driver: other}}"},
+		"unexpected volume":     {newKey, "spec: {csi: {driver: tarn, volumeHandle: other}}"},
+		"both have a ZFSVolume": {zvKey + "2", "{}"},
 		"Forbidden":             {oldKey, "{}"},
 	} {
 		inWorld(t, text, func(w *world) {
@@ -141,9 +145,10 @@ func TestDryRunChangesNothing(t *testing.T) {
 
 func TestRecreatedClaimGetsTheData(t *testing.T) {
 	inWorld(t, "", func(w *world) {
-		w.recreated = "{metadata: {namespace: shop, labels: {app: db}}, spec: {storageClassName: old}}"
+		w.recreated = "{metadata: {namespace: shop}, spec: {storageClassName: old}}"
 		w.wantOutput(Import, "returned with the old class")
 		w.want(claimKey, "spec volumeName", "tarn-"+uuid)
+		w.want(claimKey, "metadata annotations note", "kept")
 		w.wantOutput(Finish, "blocked")
 		w.complete(Undo)
 	})

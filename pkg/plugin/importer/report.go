@@ -39,7 +39,7 @@ func (j *job) lines(prefix string, texts ...string) (all string) {
 
 var results = map[Action]string{
 	Import: "imported; start its workload, and end with --finish or --undo",
-	Undo:   "returned to its old driver",
+	Undo:   "returned to its old driver; its manifest must name the old class again",
 	Finish: "finished",
 }
 

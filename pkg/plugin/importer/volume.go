@@ -93,7 +93,16 @@ func (j *job) endUndo(ctx context.Context) error {
 	if err := j.deleteVolume(ctx, j.ours); err != nil {
 		return err
 	}
-	return j.patch(ctx, j.theirs, kubectl.Fields{annotation: nil}, kubectl.Fields{"persistentVolumeReclaimPolicy": j.journal.Policy})
+	policy, class := j.journal.Policy, j.claim.Spec.StorageClassName
+	isMisplaced := class == j.journal.Class && class != j.journal.OldClass
+	if isMisplaced { // the tool that has recreated the claim may replace it again, and the old driver has no trash
+		policy = retain
+	}
+	err := j.patch(ctx, j.theirs, kubectl.Fields{annotation: nil}, kubectl.Fields{"persistentVolumeReclaimPolicy": policy})
+	if err == nil && isMisplaced {
+		j.addObstacles(fmt.Errorf("it has its data, but has returned with Tarn's class %q, so its PersistentVolume keeps the policy Retain", class))
+	}
+	return err
 }
 
 // deleteVolume removes a retained PersistentVolume, if it exists.

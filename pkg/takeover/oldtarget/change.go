@@ -3,6 +3,7 @@ package oldtarget
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"path"
@@ -73,7 +74,12 @@ func (k Kernel) Attach(d Disk, device string) error {
 	if err := cmp.Or(err, k.CheckAttachable(d, device)); err != nil {
 		return err
 	}
-	d.Backstore = cmp.Or(backstore, d.Backstore)
+	if backstore == "" {
+		backstore, err = k.freePlace(d.Backstore)
+	}
+	if d.Backstore = backstore; err != nil {
+		return err
+	}
 	if err := k.createBackstore(d, device); err != nil {
 		return err
 	}
@@ -99,6 +105,17 @@ func (k Kernel) restoreMappings(d Disk) error {
 		}
 	}
 	return k.Write(d.group()+protectDefault, cmp.Or(d.ProtectDefault, "0"))
+}
+
+// freePlace returns a path for a backstore, preferably its former one. targetcli expects one backstore in each
+// directory iblock_N, and gives a freed number to its next disk.
+func (k Kernel) freePlace(place string) (string, error) {
+	all, err := k.below(coreDir, "iblock_", "")
+	isNeighbour := func(other string) bool { return other != place && path.Dir(other) == path.Dir(place) }
+	for number := 0; slices.ContainsFunc(all, isNeighbour); number++ {
+		place = fmt.Sprintf("%s/iblock_%d/%s", coreDir, number, path.Base(place))
+	}
+	return place, err
 }
 
 func (k Kernel) createBackstore(d Disk, device string) error {

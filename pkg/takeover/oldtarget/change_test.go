@@ -77,3 +77,11 @@ func TestAReusedTargetStays(t *testing.T) {
 		t.Errorf("the node has %+v", disks)
 	}
 }
+
+func TestABackstoreSharesNoDirectory(t *testing.T) {
+	_, _, k, d := serve(t)
+	must(t, k.Detach(d, device), k.createBackstore(Disk{Backstore: coreDir + "/iblock_0/b"}, neighbour), k.Attach(d, device))
+	if got, err := k.backstoreOf(device); got != coreDir+"/iblock_1/a" {
+		t.Errorf("the backstore is %s (%v)", got, err)
+	}
+}
