@@ -3,6 +3,7 @@ package mount
 import (
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
@@ -15,6 +16,8 @@ type Filesystems struct {
 	run *run.Runner
 	// diskio is the path of the program that runs as a child process to access disks.
 	diskio string
+	// lacksPrezeroed is true once mke2fs has rejected that option, so that later disks need only one run.
+	lacksPrezeroed atomic.Bool
 	// These fields give access to the kernel. Tests replace them.
 	table, sys string
 	number     func(device string) (major, minor int, ok bool)

@@ -36,7 +36,7 @@ func (f *Filesystems) Format(ctx context.Context, device, fsType string, probed 
 	}
 	plan := mkfsPlan{fsType: fsType, shape: shape, overwrite: overwrite}
 	plan.lazyJournal = fsType == "ext4" && !overwrite
-	plan.prezeroed = plan.lazyJournal && probed.Zeroed
+	plan.prezeroed = plan.lazyJournal && probed.Zeroed && !f.lacksPrezeroed.Load()
 	if plan.features, err = f.featureArgs(ctx, fsType); err == nil {
 		err = f.mkfs(ctx, device, plan)
 	}
@@ -56,6 +56,7 @@ func (f *Filesystems) mkfs(ctx context.Context, device string, plan mkfsPlan) er
 	switch stderr := run.Stderr(err); {
 	case plan.prezeroed && strings.Contains(stderr, unknownExtOption):
 		plan.prezeroed = false
+		f.lacksPrezeroed.Store(true)
 	case plan.features != nil && strings.Contains(stderr, unknownExtFeature):
 		// Every supported node can use the default features of such an mke2fs. They lack journal
 		// checksums, so the journal must be zeroed.
