@@ -14,7 +14,7 @@ import (
 var (
 	// shortHash matches the form of an abbreviated commit.
 	shortHash  = regexp.MustCompile(`\b[0-9a-f]{7}\b`)
-	versionRow = regexp.MustCompile(`(?m)^\| (\d+\.\d+\.\d+) \| (?:[0-9a-f]{7,8}|v[\d.]+) \|$`)
+	versionRow = regexp.MustCompile(`(?m)^\| (\d+\.\d+\.\d+) \| (?:[0-9a-f]{7,8}|v[\d.]+|not tagged yet) \|$`)
 )
 
 // Only the changelog's table of versions names commits.
