@@ -20,7 +20,9 @@ kill-after() {
 
 # has-note CLAIM DATASET reads the data on the host.
 has-note() {
-  if [ "$1" = files ]; then
+  if [[ $1 = files && $2 = tank/csi/* ]]; then # Tarn mounts a dataset only for a pod
+    prints '^precious$' on-host bash -e <<<"mkdir -p /run/note; mount -t zfs -o zfsutil $2 /run/note; cat /run/note/note; umount /run/note"
+  elif [ "$1" = files ]; then
     prints '^precious$' on-host cat "/$2/note"
   else
     eventually prints '^precious$' on-host debugfs -R 'cat note' "/dev/zvol/$2"

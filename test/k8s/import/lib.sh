@@ -90,10 +90,10 @@ volumes() {
   local fields='{.metadata.name} {.status.phase} {.spec.persistentVolumeReclaimPolicy} {.spec.csi} {.metadata.annotations.tarn-csi\.github\.io/import}'
   kubectl get pv -o jsonpath="{range .items[*]}$fields{'\n'}{end}"
 }
-# host prints the datasets, shares and targets. Each line names its volume. It omits the snapshots of Tarn's schedules,
+# host prints the datasets, shares and targets. Each line names its volume. It omits the snapshots that an undo keeps,
 # and two default values that ZFS reports as local once they have been set.
 host() {
-  on-host bash -e <<'SCRIPT' | sed -E '/@tarn-auto/d; /\t(canmount\ton|refquota\t0)$/d' | sort
+  on-host bash -e <<'SCRIPT' | sed -E '/@(tarn-auto|before-tarn)/d; /\t(canmount\ton|refquota\t0)$/d' | sort
 zfs get -Hp -o name,property,value guid
 zfs get -Hp -o name,property,value -t filesystem,volume -s local all
 cat /var/lib/nfs/etab
@@ -110,7 +110,7 @@ record() {
   host >"$1/host"
 }
 
-# are-unchanged NAMESPACE CLAIM... requires that the old driver has the claims as at first, and that nothing of Tarn remains.
+# are-unchanged NAMESPACE CLAIM... requires that the old driver has the claims as at first, and that Tarn has left no property or object.
 are-unchanged() {
   local name volume file
   await-bound "$@"

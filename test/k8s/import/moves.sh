@@ -32,6 +32,7 @@ a-pod-finds-its-data-with-Tarn() {
 undo-the-imports() {
   exits 0 -n shop --undo
   are-unchanged shop "${shop[@]}"
+  prints @before-tarn on-host zfs list -t snapshot "$(old-dataset shop db)"
   prints "/dev/zvol/$(old-dataset shop db)" on-host cat /etc/rtslib-fb-target/saveconfig.json
 }
 

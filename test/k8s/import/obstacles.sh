@@ -26,14 +26,14 @@ obstacles-change-nothing() {
   exits 1 -n attic --storage-class tarn-nfs --dry-run
   said 'archive: .*ZFS pool.*diary: .*importFrom.*ledger: .*encryption root.*photos: .*monday'
   exits 1 -n attic builds --storage-class tarn-ext4
-  said 'holds ext2'
+  said 'type ext2'
   are-unchanged attic archive builds diary ledger payroll photos restored
 }
 
 # payroll has its own key, whereas ledger depends on the key of its parent.
 a-clone-passes-the-claims-with-obstacles() {
-  exits 1 -n attic --storage-class tarn-nfs
-  are-unchanged attic archive builds diary ledger photos
+  exits 1 -n attic ledger payroll restored --storage-class tarn-nfs
+  are-unchanged attic ledger
   are-imported attic tarn-nfs restored payroll
   prints '^$' field attic pvc/restored .spec.dataSource
   exits 0 -n attic photos --storage-class tarn-nfs --leave-snapshots

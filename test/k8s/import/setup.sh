@@ -26,9 +26,6 @@ truncate -s 256M /var/tmp/slow
 zpool create slow /var/tmp/slow
 head -c 32 /dev/urandom >/run/volume.key
 zfs create -o encryption=on -o keyformat=raw -o keylocation=file:///run/volume.key tank/secret
-# Tarn compares the node of a ZFSVolume with the host's name.
-echo '127.0.1.1 storage-1' >>/etc/hosts
-hostname storage-1
 SCRIPT
   on-host "$here/../../../hack/k8s/other-drivers" "/mnt/$(basename "$(dirname "$(type -P kubectl)")")" /mnt/run
   for driver in "${drivers[@]}"; do eventually prints "$driver" field default csinode/storage-1 '.spec.drivers[*].name'; done
