@@ -65,8 +65,10 @@ killed-imports-are-undone() {
 
 imports-of-disks-are-killed() {
   for name in db queue; do
-    kill-after '^6 ' "$name" --storage-class tarn-ext4
-    $killed
+    kill-after '^7 ' "$name" --storage-class tarn-ext4
+    # This is the worst moment: the dataset has moved, and the claim is missing.
+    on-host zfs list "tank/csi/$(new-volume lab "$name")" >&2
+    prints '^$' kubectl -n lab get pvc "$name" --ignore-not-found
     returns "$name"
     kill-after "$claim_deletion" "$name" --storage-class tarn-ext4
     $killed

@@ -29,7 +29,8 @@ zfs create -o encryption=on -o keyformat=raw -o keylocation=file:///run/volume.k
 SCRIPT
   on-host "$here/../../../hack/k8s/other-drivers" "/mnt/$(basename "$(dirname "$(type -P kubectl)")")" /mnt/run
   for driver in "${drivers[@]}"; do eventually prints "$driver" field default csinode/storage-1 '.spec.drivers[*].name'; done
-  echo "democratic-csi $(sed -n '1s/^# //p' "$DEMOCRATIC_CSI/CHANGELOG.md"), zfs-localpv $(sed -n 's/.*Driver Version :- \(\S*\).*/\1/p' ../logs/localpv-agent.log)"
+  # The version in package.json is outdated in some releases.
+  echo "democratic-csi $(sed -n '1s/^# //p' "$DEMOCRATIC_CSI"/CHANGELOG.*), zfs-localpv $(sed -n 's/.*Driver Version :- \(\S*\).*/\1/p' ../logs/localpv-agent.log)"
 }
 
 they-create-volumes() {
