@@ -81,13 +81,16 @@ func (c *cluster) saveNamed(block markdown.Block) error {
 	return os.WriteFile(c.userFile(name[1]), []byte(block.Text), 0o644)
 }
 
+// stderrFirst holds back standard output until the shell exits, because the two streams of a pod can overtake each other.
+const stderrFirst = `exec 2>&1 >../stdout; trap 'cat ../stdout >&2' EXIT`
+
 // enter runs a command, and returns both of its streams. Standard input has the passphrase of the saved keys.
 func (c *cluster) enter(ctx context.Context, comparer *transcript.Comparer, entry markdown.Entry) (out string, err error) {
 	bin, err := filepath.Abs("bin")
 	if err != nil {
 		return "", err
 	}
-	script := fmt.Sprintf("set +x; unset -f kubectl; export TZ=UTC PATH=%q:$PATH; exec 2>&1\n%s", bin, comparer.Adapt(entry.Input))
+	script := fmt.Sprintf("set +x; unset -f kubectl; export TZ=UTC PATH=%q:$PATH\n%s\n%s", bin, stderrFirst, comparer.Adapt(entry.Input))
 	end := time.Now().Add(settleTimeout)
 	err = poll.Poller{}.Every(10*time.Second).Wait(ctx, "the command", func() (err error) {
 		out, err = c.asUser(ctx, script, "a long passphrase\n")
