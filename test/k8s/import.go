@@ -70,7 +70,8 @@ func (c *cluster) importsClaims(ctx context.Context) error {
 // interruptsImports kills the plugin between its steps.
 func (c *cluster) interruptsImports(ctx context.Context) error {
 	return c.acts(ctx, c.importSteps("kills.sh",
-		"killed commands are repeated",
+		"repeat commands after early kills",
+		"repeat commands after late kills",
 		"killed imports are undone",
 		"imports of disks are killed",
 		"a claim returns with its old class",

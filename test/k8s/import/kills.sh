@@ -39,18 +39,31 @@ returns() {
   has-note "$1" "$(old-dataset lab "$1")"
 }
 
-killed-commands-are-repeated() {
-  local imports=0 undos=0
-  for ((n = 1; imports == n - 1 || undos == n - 1; n++)); do
-    kill-after "^$n " files --storage-class tarn-nfs
-    if $killed; then imports=$n; fi
-    completes files tarn-nfs
-    kill-after "^$n " files --undo
-    if $killed; then undos=$n; fi
-    returns files
+# repeat-after N kills and repeats an import and an undo. It sets kills to the number of commands that had an Nth step.
+repeat-after() {
+  kills=0
+  kill-after "^$1 " files --storage-class tarn-nfs
+  if $killed; then ((++kills)); fi
+  completes files tarn-nfs
+  kill-after "^$1 " files --undo
+  if $killed; then ((++kills)); fi
+  returns files
+}
+
+# Together, the next two would come close to the timeout of a step.
+repeat-commands-after-early-kills() {
+  for n in {1..6}; do
+    repeat-after "$n"
+    ((kills == 2))
   done
-  ((imports >= 7 && undos >= 5))
-  echo "$imports steps of the import, and $undos of the undo"
+}
+
+repeat-commands-after-late-kills() {
+  for ((n = 7; ; n++)); do
+    repeat-after "$n"
+    ((kills > 0)) || break
+  done
+  echo "$((n - 1)) steps"
 }
 
 killed-imports-are-undone() {

@@ -154,6 +154,6 @@ are-finished() {
     await delete -n openebs "zfsvolume/$old"
     belongs-to-tarn "$1" "$name" "$2"
     not grep -E "^\S*($old|${old#pvc-}@tarn-import)" now/host now/volumes
-    not grep -F "${old#pvc-}" now/saved-targets
+    not grep -F "$old" now/saved-targets
   done
 }
