@@ -22,14 +22,18 @@ func TestFormatSkipsZeroingOnlyForANewExt4Disk(t *testing.T) {
 		"only sampled":   {fsType: "ext4", content: Content{Blank: true}, want: []bool{false}},
 		"interrupted":    {fsType: "ext4", content: zeroed, overwrite: true, want: []bool{false}},
 		"ext3":           {fsType: "ext3", content: zeroed, want: []bool{false}},
-		"e2fsprogs 1.46": {fsType: "ext4", content: zeroed, old: "option", want: []bool{true, false}},
+		"e2fsprogs 1.46": {fsType: "ext4", content: zeroed, old: "option", want: []bool{true, false, false}},
 		"no checksums":   {fsType: "ext4", content: zeroed, old: "feature", want: []bool{true, false}},
 	} {
 		w := newFakeTools(t)
 		if c.old != "" {
 			w.set("unknown "+c.old, map[string]string{"option": option, "feature": "metadata_csum"}[c.old])
 		}
-		err := w.filesystems().Format(ctx, w.volume(t, mib), c.fsType, c.content, c.overwrite)
+		f := w.filesystems()
+		err := f.Format(ctx, w.volume(t, mib), c.fsType, c.content, c.overwrite)
+		if err == nil && c.old == "option" { // the next disk needs no retry
+			err = f.Format(ctx, w.volume(t, mib), c.fsType, c.content, c.overwrite)
+		}
 		calls := w.calls("mkfs." + c.fsType)
 		if err != nil || !slices.EqualFunc(calls, c.want, func(call string, want bool) bool { return strings.Contains(call, option) == want }) {
 			t.Fatalf("%s: started %q: %v", name, calls, err)

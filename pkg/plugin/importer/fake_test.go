@@ -152,13 +152,14 @@ func (w *world) Output(_ context.Context, stdin io.Reader, args ...string) ([]by
 	var words []string
 	var body string
 	for _, arg := range args {
-		if file, ok := strings.CutPrefix(arg, "--patch-file="); ok {
+		switch file, isPatch := strings.CutPrefix(arg, "--patch-file="); {
+		case isPatch:
 			body = string(must(os.ReadFile(file)))
-		} else if strings.HasPrefix(arg, "--raw=") {
+		case strings.HasPrefix(arg, "--raw="):
 			words = append(words, path.Base(path.Dir(arg)), path.Base(arg))
-		} else if arg == "--filename=-" {
+		case arg == "--filename=-":
 			body = string(must(io.ReadAll(stdin)))
-		} else if !strings.HasPrefix(arg, "--") {
+		case !strings.HasPrefix(arg, "--"):
 			words = append(words, arg)
 		}
 	}
