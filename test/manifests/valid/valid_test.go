@@ -78,7 +78,7 @@ func validate(o render.Object) error {
 		return err
 	}
 	legacyscheme.Scheme.Default(versioned)
-	generated := legacyscheme.Scheme.Validate(context.Background(), nil, versioned)
+	generated := legacyscheme.Scheme.Validate(context.Background(), map[string]bool{"WorkloadWithJob": false}, versioned) // a Job needs the state of this feature gate
 	return append(byHand(decoded), generated...).ToAggregate()
 }
 
