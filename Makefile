@@ -319,11 +319,11 @@ k8s-plugin: build plugin build/k8s/release-0.4.0 ## [25 min] Run each command of
 	hack/k8s/run plugin
 
 .PHONY: k8s-import
-k8s-import: build plugin ## [30 min] Import claims from the real democratic-csi and zfs-localpv in a real cluster, with interruptions
+k8s-import: build plugin ## [70 min] Import claims from the real democratic-csi and zfs-localpv in a real cluster, with interruptions
 	hack/k8s/run import
 
 .PHONY: k8s-manual
-k8s-manual: build plugin ## [30 min] Run the quick start and the manual's worked cases in a real cluster, and compare their output
+k8s-manual: build plugin ## [40 min] Run the quick start and the manual's worked cases in a real cluster, and compare their output
 	hack/k8s/run manual
 
 build/k8s/release-0.3.0: COMMIT := b3078b1
