@@ -129,8 +129,8 @@ events: true
 deleteForeignSnapshots: false
 
 # The parent datasets of democratic-csi or zfs-localpv whose volumes
-# `kubectl tarn import` may take, such as tank/k8s.
-importFrom: []
+# `kubectl tarn import` may take.
+# importFrom: [tank/k8s]
 
 # The timeout of a call that changes a pool or kernel state: 1s to 1h.
 operationTimeout: 2m
