@@ -128,10 +128,6 @@ events: true
 # with clones or holds are kept, together with the volume's dataset.
 deleteForeignSnapshots: false
 
-# The parent datasets of democratic-csi or zfs-localpv whose volumes
-# `kubectl tarn import` may take.
-# importFrom: [tank/k8s]
-
 # The timeout of a call that changes a pool or kernel state: 1s to 1h.
 operationTimeout: 2m
 

@@ -40,6 +40,10 @@ topology:
 # any other unknown pool fails, so that the orchestrator does not forget its volumes.
 retiredPools: [old]
 
+# The parent datasets of democratic-csi or zfs-localpv whose volumes
+# `kubectl tarn import` may take.
+importFrom: [tank/k8s]
+
 # The KMS v2 plugins that wrap the keys of encrypted volumes (docs/kms.md).
 kms:
     # The name that storage classes use. Never change it: each volume records it.
