@@ -187,7 +187,8 @@ func importTarget(t *testing.T) {
 
 	l := v.take()
 	l.stopPod()
-	v.do(takeover.Return)
+	v.wantAnswer(takeover.Return, nil, "@before-tarn.")
+	realhost.Sh(t, "zfs", "destroy", v.dataset+"@%") // as that note advises
 	if got := state(); got != before {
 		t.Errorf("the disk has\n%s\nwant\n%s", got, before)
 	}
