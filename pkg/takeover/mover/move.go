@@ -15,8 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// safetySnapshot has the data as the old driver left it. It counts as another tool's snapshot, so it also outlasts a
-// deletion of the claim.
+// safetySnapshot has the data as the old driver left it. It counts as another tool's snapshot, so no schedule expires it.
 const safetySnapshot = "@tarn-import"
 
 // keptSnapshot starts the name of a safety snapshot after an undo.
