@@ -57,6 +57,6 @@ func (c *call) getFiles(ctx context.Context) error {
 		c.note(fmt.Sprintf("the fetch is incomplete; files written to %s: %d", dir, summary.Files))
 		return err
 	}
-	_, err = fmt.Fprintf(os.Stdout, "files written to %s: %d (%s)\n", dir, summary.Files, volume.Size(summary.Bytes).Rounded())
+	_, err = fmt.Fprintf(os.Stdout, "files written to %s: %d, with %s\n", dir, summary.Files, volume.Size(summary.Bytes))
 	return err
 }
