@@ -118,6 +118,11 @@ func TestResultLastsUntilAnInputChanges(t *testing.T) {
 		{"a rebuilt image", func() { must(t, os.Chtimes(image, time.Time{}, time.Unix(1, 0))) }, "also"},
 		{"a piece's arguments", func() { q.pieces[0].target = []string{"passes", "TARN_MOVES=2"} }, "passes"},
 		{"a piece's duration", func() { q.pieces[0].minutes++ }, ""},
+		{"a move of the cache", func() {
+			moved := filepath.Join(t.TempDir(), "cache")
+			must(t, os.Rename(filepath.Dir(q.dir), moved))
+			q.dir = filepath.Join(moved, filepath.Base(q.dir))
+		}, ""},
 	} {
 		c.change()
 		write(t, filepath.Join(q.dir, "runs"), "")

@@ -8,6 +8,7 @@ import (
 
 // Images identifies the builds of the disk images that match a pattern. The same scripts build a different image
 // once Debian has new packages, so the checkout does not determine it. Hashing gigabytes would take too long.
+// The identity survives a move of the cache.
 func Images(pattern string) (identity string, _ error) {
 	names, err := filepath.Glob(pattern)
 	for _, name := range names {
@@ -15,7 +16,7 @@ func Images(pattern string) (identity string, _ error) {
 		if err != nil {
 			return "", err
 		}
-		identity += fmt.Sprintln(name, info.Size(), info.ModTime().UnixNano())
+		identity += fmt.Sprintln(filepath.Base(filepath.Dir(name)), info.Size(), info.ModTime().UnixNano())
 	}
 	return identity, err
 }
