@@ -119,7 +119,7 @@ size: build ## [1 min] Print the size of bin/tarn
 ##@ Qualification of a release
 
 .PHONY: qualify
-qualify: build-qualify ## [15 h] Run or resume the tests that a release must pass; PIECES='move bare' selects
+qualify: build-qualify ## [20 h] Run or resume the tests that a release must pass; PIECES='move bare' selects
 	@bin/qualify $(if $(PIECE_LIMIT),-limit $(PIECE_LIMIT)) $(PIECES)
 
 .PHONY: qualify-core
@@ -197,9 +197,9 @@ histories: ## [50 min] Play 50 random histories of a standby on real ZFS, starti
 	TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.run=TestHistoriesOnZFS' hack/guest-tests --long ./pkg/replica
 
 .PHONY: local
-local: build-tools bin/tarn-0.4.0 ## [25 min] Test local access with both conformance suites, a power loss, version 0.4.0 and a promotion
-	TARN_CPUS=1 TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/sanity/local
-	CGO_ENABLED=0 $(GO) test -tags vm -p 1 -count 1 -v -timeout 1h -run '^TestLocal' ./test/system/outage ./test/system/replica
+local: build-tools bin/tarn-0.4.0 ## [25 min] Test local access with both conformance suites, a power loss, version 0.4.0 and a promotion (SCENARIOS='PowerLoss|Access' omits the suites)
+	$(if $(SCENARIOS),,TARN_CPUS=1 TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/sanity/local)
+	CGO_ENABLED=0 $(GO) test -tags vm -p 1 -count 1 -v -timeout 1h -run '^TestLocal($(SCENARIOS))' ./test/system/outage ./test/system/replica
 
 .PHONY: standby
 standby: build-tools bin/tarn-0.3.0 ## [4 min] Upgrade two hosts with a standby, and follow the manual's repairs
@@ -281,8 +281,8 @@ faults: build-tools build-bench unit-steps ## [10 h] Run the exhaustive fault in
 	hack/vm/run --cached --cpus 1 --memory 8192 --disk 8G --timeout 3600 -- bin/bench -rows restore
 
 .PHONY: long
-long: build ## [10 h] Run the full guest tests: 500 random steps, 2,000 volumes, every failpoint
-	TARN_TEST_FLAGS=-test.v hack/guest-tests --long
+long: build ## [10 h] Run the full guest tests: 500 random steps, 2,000 volumes, every failpoint (PACKAGE=./test/e2e and SCENARIOS select)
+	TARN_TEST_FLAGS='-test.v $(if $(SCENARIOS),-test.run=^Test($(SCENARIOS))$$)' hack/guest-tests --long $(PACKAGE)
 
 ##@ Tests in a Kubernetes cluster
 

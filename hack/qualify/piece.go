@@ -28,7 +28,7 @@ type piece struct {
 	proofs []string
 	// packages hold the piece's own tests. Package inputs derives all other dependencies from them.
 	packages []string
-	// images are the guests' systems. The first becomes TARN_IMAGE.
+	// images are the guests' systems. The first becomes TARN_IMAGE, and the test itself must boot any others.
 	images []string
 	// promise is the promise about data for which the piece is in the core. It is empty for all other pieces.
 	promise string
@@ -92,9 +92,19 @@ func failover(name string, minutes int, scenarios string) piece {
 	return selected(name, minutes, "failover DISKS=DRBD TARN_MOVES=1 TARN_LOAD=1", "TestFailoverWithDRBD", scenarios).in(failoverTests)
 }
 
-func backups(name string, minutes int, scenarios string) piece {
+// named returns a piece whose target selects whole tests. The scenarios are their names without "Test".
+func named(name string, minutes int, target, scenarios string) piece {
 	tests := strings.Fields("Test" + strings.ReplaceAll(scenarios, " ", " Test"))
-	return goTests(name, minutes, "backup SCENARIOS="+strings.ReplaceAll(scenarios, " ", "|"), tests...).in("test/backup")
+	return goTests(name, minutes, target+" SCENARIOS="+strings.ReplaceAll(scenarios, " ", "|"), tests...)
+}
+
+func backups(name string, minutes int, scenarios string) piece {
+	return named(name, minutes, "backup", scenarios).in("test/backup")
+}
+
+// long returns a piece that runs guest tests of one package at their full size.
+func long(name string, minutes int, dir, scenarios string) piece {
+	return named(name, minutes, "long TARN_CPUS=1 PACKAGE=./"+dir, scenarios).in(dir)
 }
 
 func cluster(target string, minutes int) piece {

@@ -3,7 +3,8 @@ package main
 // pieces is the plan. The number in each row is the last measured duration in minutes, on two cores without KVM.
 var pieces = []piece{
 	goTests("install", 18, "test-install", "TestInstall/bookworm", "TestInstall/trixie").in("test/install hack/release").on("bookworm trixie"),
-	goTests("bare", 16, "bare", "TestNFSNeedsNoPackage", "TestConformanceV0", "TestSanityV1", "TestGuestWithoutShellTools", "TestMoveOnABareNode", "TestLocalOnlyHostNeedsOnlyZFS").
+	goTests("bare", 16, "bare", "TestNFSNeedsNoPackage", "TestConformanceV0", "TestSanityV1", "TestGuestWithoutShellTools", "TestMoveOnABareNode", "TestLocalOnlyHostNeedsOnlyZFS",
+		"TestCheckPasses", "TestTheWayFromTrueNAS", "TestGuestDeadServerWithoutShellTools", "TestGuestMountsMatchThoseOfTheHostsProgram", "TestGuestMountsMatchThoseOfTheHostsPrograms").
 		in("test/bare pkg/mount pkg/attach/nfs pkg/node test/system/move"),
 	whole("move", 6, "move TARN_MOVES=2", "TestMove", "Neighbours CallsAfterAMove NodeRestart DirectoryDown RecoveredLocks Planned PowerLoss CalledOff Records").
 		in("test/system/move").core("a pool moves by hand without losing a write"),
@@ -22,9 +23,16 @@ var pieces = []piece{
 		in(replicaTests).on("trixie").core("a migration loses no write, and old mounts cannot write after a promotion"),
 	whole("standby", 4, "standby", "TestStandby", "Upgrade Vanished Downgrade Damaged NewDisks Reinstalled LostHost").
 		in(replicaTests).core("a standby keeps what its source has lost"),
-	goTests("local", 54, "local", "TestLocalConformanceV0", "TestLocalSanityV1", "TestLocalPowerLoss",
+	long("replica-scenarios", unmeasured, "pkg/replica", "ScenariosOnZFS FullPoolsOnZFS"),
+	long("replica-reports", unmeasured, "pkg/replica", "BadSectorsOnZFS DeletedLargeBlocksOnZFS LargerSectorsOnZFS MissingFeatureAndAltrootOnZFS HeldSpaceOfAThickDiskOnZFS "+
+		"StackedDevicesOnZFS ReportOfARaisedRecordSize ReportOfARefusedProperty ReportOfAQuotaThatSnapshotsFill ReportOfAReusedSnapshotName ReportOfAPromotedClone "+
+		"ReportOfALongProperty ReportOfABackupThatReadsTheStandby ReportOfAMountedStandby ReportOfATemporaryProperty ReportOfADiskWithLargeBlocks "+
+		"MistakeOfAMountPointOnTheStandby MistakesOfACleanup"),
+
+	long("local-suites", 33, "test/sanity/local", "LocalConformanceV0 LocalSanityV1"),
+	goTests("local", 19, "local SCENARIOS=PowerLoss|Access", "TestLocalPowerLoss",
 		"TestLocalAccess/OlderNode", "TestLocalAccess/OlderController", "TestLocalAccess/Migration", "TestLocalAccess/Promotion").
-		in(replicaTests + " test/sanity/local test/system/outage").core("a local pod loses no synced write, and cannot write to a demoted copy"),
+		in(replicaTests + " test/system/outage").core("a local pod loses no synced write, and cannot write to a demoted copy"),
 	whole("years", 20, "years", "TestYears", "Upgrade Protect AddHost Migration Standby Promotion Backup Restore").
 		in("test/system/years").on("trixie").core("an encrypted database outlasts an upgrade, and the loss of all machines and keys"),
 	whole("years-from-0-4", unmeasured, "years TARN_FROM=0.4.0", "TestYears", "Upgrade Protect AddHost Migration Standby Promotion Backup Restore").
@@ -50,8 +58,10 @@ var pieces = []piece{
 		"ScheduleNamesTheSnapshotsThatHoldTheSpace ForgetMakesRoomInAFullTarget"),
 	backups("backup-schedules", 4, "ScheduleOfTrashAndClones ScheduleAtTheHeadroom Eviction Takeover").
 		core("scheduled snapshots yield their space to running pods"),
-	backups("backup-segments", unmeasured, "SegmentHistories SegmentAudit SegmentsByTheManual SegmentsFallBack SegmentsAfterAForcedReceive SegmentsWithTheReleasedVersion").
-		on("bookworm trixie").core("an incremental backup of a disk equals its snapshot"),
+	backups("backup-segments", unmeasured, "SegmentHistories SegmentAudit").
+		on("trixie").core("an incremental backup of a disk equals its snapshot"),
+	// On Debian 12, the history of an encrypted disk tests the fallback to images.
+	backups("backup-segments-older", unmeasured, "SegmentHistories SegmentsByTheManual SegmentsFallBack SegmentsAfterAForcedReceive SegmentsWithTheReleasedVersion"),
 	backups("backup-segments-features", unmeasured, "SegmentsWithFeatures").on("trixie"),
 	backups("backup-postgres", 3, "PostgresOnNFS PostgresOnExt4"),
 	whole("backup-hosts", 5, "backup-hosts HOSTS=TwoHosts", "TestBackupsWithTwoHosts", "Router Standby Promotion Migration").
@@ -66,6 +76,10 @@ var pieces = []piece{
 	whole("nvme-failover", unmeasured, "nvme SCENARIOS=Failover", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss UnsyncedWrite Records").in(failoverTests),
 	whole("links", 14, "nvme SCENARIOS=Links TARN_CUTS=2", "TestLinks", "EachLink LatePath Expansion BothLinks Move Records NoPath").
 		in(pathTests).on("trixie").core("iSCSI and NVMe disks lose no write with their links"),
+	long("nvme-paths", unmeasured, "pkg/attach/nvme", "GuestALatePathTakesOverACutLink GuestIOWaitsForTheOutageAndTheDiskSurvivesIt GuestASeveredDiskIsReplacedOnlyAfterItsUnmount "+
+		"GuestChurnConfusesNoDisks GuestATenantsLogicalVolumeEndsWithItsDisk GuestTheSpareOutlastsAMissingNamespace GuestCallsRightAfterACutAreShort").on("trixie"),
+	long("iscsi-paths", unmeasured, "pkg/attach/iscsi", "GuestSessionOutlastsRefusals GuestSessionFollowsUnderMultipath GuestPathsOutlastEachLink GuestPathsGrowRightAfterAnOutage "+
+		"GuestPathsWaitForTheOutage GuestPathsFollowTheirPool GuestPathsStayReadOnlyAndLeaveOtherDisks GuestPathsNameTheBlacklist GuestCallsRightAfterACutAreShort"),
 	whole("multipath-migration", 5, "multipath SCENARIOS=Migration", "TestMultipathInAMigration", "There BackOnOneLink Records").in(pathTests),
 	whole("multipath-failover", unmeasured, "multipath SCENARIOS=Failover", "TestMultipathInAFailover", "PlannedMove PowerLoss Records").in(pathTests),
 
@@ -81,6 +95,11 @@ var pieces = []piece{
 	cluster("k8s-import", unmeasured).in("cmd/kubectl-tarn").byHand(),
 	cluster("k8s-nvme", unmeasured),
 
+	long("volumes", unmeasured, "test/e2e", "BackupOfAllVolumes EncryptedSnapshotsAndClones EncryptedVolumesWithAMisbehavingKMS RollbackOfRekeyedVolumesWithoutDaemon "+
+		"RollbackIsFinishedAfterACrash RollbackRefusesUsersOnTheHost RollbackWithoutSpace TopFollowsEncryptedVolumesThroughTheTrash TopFollowsReusedIDs"),
+	long("cases", unmeasured, "test/cases", "EmptyNVMeVolumesAreCheapAndHaveNoStripes TheManualsFilterLetsLVMUseARawNVMeVolume OnlyDisksCanMapUserIDs OnePoolOfTwoFails"),
+	long("nfs-groups", unmeasured, "pkg/command/setup", "GuestMountedClientGetsItsGroupsAfterTheFix"),
+	long("power-losses", unmeasured, "test/faults/steps", "PowerLossAtEachStep"),
 	whole("faults", 42, "faults-sample", "TestEachStepInGuest", "nfs iscsi-ext4 iscsi-block iscsi-secrets nfs-encrypted iscsi-encrypted").in("test/faults/steps"),
 }
 

@@ -97,6 +97,36 @@ func TestEachScenarioHasAPieceOrAReason(t *testing.T) {
 	}
 }
 
+// CI runs no file with the tag long.
+func TestEachLongTestHasAPieceOrIsAMeasurement(t *testing.T) {
+	measurements := []string{"TestBench", "TestCostOfLatency", "TestCostOfManySegments", "TestRebindTimeIsFlat", "TestScale", "TestTopStartsNoProcessForManyVolumes"}
+	files, err := git("../..", "grep", "-lE", "^//go:build.* long", "--", "*_test.go", ":!test/backup")
+	must(t, err)
+	for file := range strings.FieldsSeq(files) {
+		text, err := os.ReadFile(filepath.Join("../..", file))
+		must(t, err)
+		for _, match := range regexp.MustCompile(`(?m)^func (Test\w+)\(t `).FindAllStringSubmatch(string(text), -1) {
+			test, proof := match[1], regexp.MustCompile(match[1]+`\b`)
+			hasPiece := slices.ContainsFunc(pieces, func(p piece) bool {
+				return slices.Contains(p.packages, filepath.Dir(file)) && slices.ContainsFunc(p.proofs, proof.MatchString)
+			})
+			if hasPiece == slices.Contains(measurements, test) {
+				t.Errorf("%s of %s must be either in a piece or a measurement", test, file)
+			}
+		}
+	}
+}
+
+func TestEachFurtherImageHasAProof(t *testing.T) {
+	for _, p := range pieces {
+		for _, image := range p.images[1:] {
+			if !strings.Contains(strings.Join(p.proofs, " "), image) {
+				t.Errorf("nothing shows that %s boots %s: give that image its own piece", p.name, image)
+			}
+		}
+	}
+}
+
 // A wrong package would keep a result although its test has changed.
 func TestEachPieceNamesThePackagesOfItsTests(t *testing.T) {
 	for _, p := range pieces {

@@ -21,10 +21,12 @@ import (
 // grace is the time that a process has to exit after a signal.
 const grace = 30 * time.Second
 
-// play runs a piece, and returns the duration of its target.
-func (q qualifier) play(ctx context.Context, p piece, log *os.File) (time.Duration, error) {
-	if err := q.runMake(ctx, toolsLimit, append(slices.Clone(p.tools), "IMAGES="+strings.Join(p.images, " ")), log, func() bool { return false }); err != nil {
-		return 0, err
+// play runs a piece, and returns the duration of its target and the fingerprint of the inputs at its start.
+func (q qualifier) play(ctx context.Context, p piece, log *os.File) (time.Duration, string, error) {
+	toolsErr := q.runMake(ctx, toolsLimit, append(slices.Clone(p.tools), "IMAGES="+strings.Join(p.images, " ")), log, func() bool { return false })
+	fingerprint, err := q.fingerprint(p)
+	if err = errors.Join(toolsErr, err); err != nil {
+		return 0, fingerprint, err
 	}
 	proofs := p.proofs
 	if q.startOnly {
@@ -32,11 +34,11 @@ func (q qualifier) play(ctx context.Context, p piece, log *os.File) (time.Durati
 	}
 	began := time.Now()
 	target := append(slices.Clone(p.target), "TARN_IMAGE="+p.images[0])
-	err := q.runMake(ctx, q.limit, target, log, func() bool { return q.startOnly && checkLog(log, proofs) == nil })
+	err = q.runMake(ctx, q.limit, target, log, func() bool { return q.startOnly && checkLog(log, proofs) == nil })
 	if err == nil {
 		err = checkLog(log, proofs)
 	}
-	return time.Since(began), err
+	return time.Since(began), fingerprint, err
 }
 
 func checkLog(log *os.File, proofs []string) error {
@@ -89,10 +91,11 @@ func (q qualifier) runMake(ctx context.Context, limit time.Duration, args []stri
 }
 
 // setting matches the variables with which a caller could change what a piece tests.
-var setting = regexp.MustCompile(`^(TARN_\w+|MAKE\w+|MFLAGS|SCENARIOS|DISKS|HOSTS|VM_FLAGS|VERSION|RELEASE_FLAGS)=`)
+var setting = regexp.MustCompile(`^(TARN_\w+|(GNU)?MAKE\w+|MFLAGS|GOEXPERIMENT|PACKAGE|SCENARIOS|DISKS|HOSTS|VM_FLAGS|VERSION|RELEASE_FLAGS)=`)
 
 func (q qualifier) environment() []string {
 	return append(slices.DeleteFunc(os.Environ(), setting.MatchString), q.mark(), "TARN_REQUIRE_KVM="+os.Getenv("TARN_REQUIRE_KVM"),
+		"GOFLAGS=-vet=off", // replaces flags such as -short, also those from `go env -w`
 		"TARN_CACHE="+filepath.Dir(q.dir), "TARN_PREPARED="+q.dir, fmt.Sprint("TARN_SEED=", crc32.ChecksumIEEE([]byte(q.commit))))
 }
 

@@ -103,6 +103,8 @@ func (q qualifier) record(ctx context.Context, p piece) (result, error) {
 	r, suffix := result{State: passed}, ".log"
 	if q.startOnly {
 		r.State, suffix = started, ".start.log"
+	} else if err := os.RemoveAll(q.file(p, ".json")); err != nil { // an earlier pass must not outlast its log
+		return r, err
 	}
 	log, err := os.Create(q.file(p, suffix))
 	if err != nil {
@@ -110,7 +112,7 @@ func (q qualifier) record(ctx context.Context, p piece) (result, error) {
 	}
 	defer log.Close()
 	fmt.Fprintf(q.out, "%s: running, see %s\n", p.name, log.Name())
-	if r.Took, err = q.play(ctx, p, log); err != nil {
+	if r.Took, r.Fingerprint, err = q.play(ctx, p, log); err != nil {
 		r.State, r.Reason = failed, strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
 	if err := errors.Join(context.Cause(ctx), q.checkTree()); err != nil {

@@ -21,7 +21,7 @@ func must(t *testing.T, err error) {
 
 // fake returns a qualifier for a new repository with testdata/Makefile. Each target is a piece.
 func fake(t *testing.T, targets ...string) qualifier {
-	q := qualifier{limit: poll.DefaultLimit, tree: t.TempDir(), dir: t.TempDir(), out: new(strings.Builder)}
+	q := qualifier{limit: poll.DefaultLimit, tree: t.TempDir(), dir: filepath.Join(t.TempDir(), "qualify"), out: new(strings.Builder)}
 	for _, target := range targets {
 		q.pieces = append(q.pieces, goTests(target, 1, target, "TestA/One"))
 	}
@@ -102,6 +102,7 @@ func TestResultLastsUntilAnInputChanges(t *testing.T) {
 	commit(t, &q, "test/a/a_test.go", `package a; const page = "a.md"`)
 	edit := func(name, text string) func() { return func() { commit(t, &q, name, text) } }
 	image := filepath.Join(q.dir, "../vm-trixie-0123/root.ext4")
+	root := filepath.Join(filepath.Dir(image), "systemd-0123.ext4")
 	for _, c := range []struct {
 		what   string
 		change func()
@@ -115,7 +116,9 @@ func TestResultLastsUntilAnInputChanges(t *testing.T) {
 		{"a unit test", edit("cmd/tarn/main_test.go", "package main"), ""},
 		{"the chart", edit("deploy/helm/tarn/values.yaml", "new"), "passes also"},
 		{"a new image", func() { write(t, image, "") }, "also"},
+		{"a new root with systemd", func() { write(t, root, "") }, ""},
 		{"a rebuilt image", func() { must(t, os.Chtimes(image, time.Time{}, time.Unix(1, 0))) }, "also"},
+		{"a rebuilt root with systemd", func() { write(t, root, "new") }, "also"},
 		{"a piece's arguments", func() { q.pieces[0].target = []string{"passes", "TARN_MOVES=2"} }, "passes"},
 		{"a piece's duration", func() { q.pieces[0].minutes++ }, ""},
 		{"a move of the cache", func() {
@@ -148,6 +151,21 @@ func TestStoresNoFalsePass(t *testing.T) {
 	}
 }
 
+func TestAnUnfinishedRunDiscardsTheEarlierPass(t *testing.T) {
+	q := fake(t, "passes")
+	must(t, q.qualify(t.Context(), nil))
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	wantError(t, q.qualify(ctx, []string{"passes"}), "canceled")
+	wantResult(t, q, notRun, "")
+}
+
+func TestAPassDoesNotCountForAnImageBuiltMeanwhile(t *testing.T) {
+	q := fake(t, "rebuilds")
+	must(t, q.qualify(t.Context(), nil))
+	wantResult(t, q, outdated, "")
+}
+
 func TestRefusesToRun(t *testing.T) {
 	q := fake(t, "passes")
 	wantError(t, q.qualify(t.Context(), []string{"passes", "typo"}), "unknown")
@@ -163,6 +181,7 @@ func TestRefusesToRun(t *testing.T) {
 
 func TestIgnoresTheCallersSettings(t *testing.T) {
 	t.Setenv("TARN_CACHES", "on")
+	t.Setenv("GOFLAGS", "-short")
 	t.Setenv("TARN_REQUIRE_KVM", "1") // the one exception
 	t.Setenv("MAKEFLAGS", "-- SCENARIOS=One")
 	must(t, fake(t, "settings").qualify(t.Context(), nil))

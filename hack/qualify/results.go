@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"crypto/sha256"
+	_ "embed"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,6 +11,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -33,7 +36,15 @@ type result struct {
 	// Commit is where the piece ran. The result holds for each commit with the same Fingerprint.
 	Commit      string `json:"commit"`
 	Fingerprint string `json:"fingerprint"`
+	// Roots identifies the root disks with systemd that existed after the run, one on each line. They are not part
+	// of Fingerprint, because later pieces build further ones.
+	Roots string `json:"roots,omitempty"`
 }
+
+// runner is an input of every piece, because it sets the environment and checks the proofs.
+//
+//go:embed process.go
+var runner string
 
 func (q qualifier) resultsDir() string { return filepath.Join(q.dir, "results") }
 
@@ -47,15 +58,23 @@ func (q qualifier) fingerprint(p piece) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	all := fmt.Appendln(nil, files, runtime.Version(), p.tools, p.target, p.proofs, p.images)
+	images, err := q.disks(p, "root.ext4") // see hack/vm/image
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendln(nil, files, runner, runtime.Version(), p.tools, p.target, p.proofs, p.images, images))), err
+}
+
+// systemdRoots matches the disks of hack/vm/systemd-root.
+const systemdRoots = "systemd-*.ext4"
+
+// disks identifies the files that match a pattern in the directories of a piece's images.
+func (q qualifier) disks(p piece, pattern string) (all string, _ error) {
 	for _, name := range p.images {
-		build, err := inputs.Images(filepath.Join(filepath.Dir(q.dir), "vm-"+name+"-*", "root.ext4")) // see hack/vm/image
+		build, err := inputs.Images(filepath.Join(filepath.Dir(q.dir), "vm-"+name+"-*", pattern))
 		if err != nil {
 			return "", err
 		}
-		all = append(all, build...)
+		all += build
 	}
-	return fmt.Sprintf("%x", sha256.Sum256(all)), nil
+	return all, nil
 }
 
 // load returns the last result of a piece.
@@ -69,15 +88,17 @@ func (q qualifier) load(p piece) (r result, _ error) {
 		return r, fmt.Errorf("cannot read %s: %w", path, err)
 	}
 	current, err := q.fingerprint(p)
-	if current != r.Fingerprint {
+	roots, rootsErr := q.disks(p, systemdRoots)
+	isGone := func(root string) bool { return !strings.Contains(roots, root) }
+	if current != r.Fingerprint || slices.ContainsFunc(strings.SplitAfter(r.Roots, "\n"), isGone) {
 		r.State, r.Reason = outdated, ""
 	}
-	return r, err
+	return r, errors.Join(err, rootsErr)
 }
 
 func (q qualifier) store(p piece, r result) (err error) {
 	r.Commit = q.commit
-	if r.Fingerprint, err = q.fingerprint(p); err != nil {
+	if r.Roots, err = q.disks(p, systemdRoots); err != nil {
 		return err
 	}
 	text, err := json.Marshal(r)

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"github.com/tarn-csi/tarn/test/lab/inputs"
 )
@@ -70,7 +71,7 @@ func (c *FailoverCluster) fingerprint() string {
 	c.Node.Must(err)
 	image, err := inputs.Images(c.EmptyRoot)
 	c.Node.Must(err)
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendln(nil, files, image, c.Installer, diskSettings, c.HostList())))
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendln(nil, files, image, runtime.Version(), c.Installer, diskSettings, c.HostList())))
 }
 
 // copyDisks copies the disks and the shared directory of the stopped machines.
