@@ -54,6 +54,13 @@ func (p piece) core(promise string) piece {
 	return p
 }
 
+// only makes the piece run one scenario of its target, under a new name.
+func (p piece) only(scenario string) piece {
+	p.name += "-" + strings.ToLower(scenario)
+	p.target = append(slices.Clone(p.target), "SCENARIOS="+scenario)
+	return p
+}
+
 // byHand keeps the piece out of the workflows.
 func (p piece) byHand() piece {
 	p.isByHand = true

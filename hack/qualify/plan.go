@@ -1,6 +1,7 @@
 package main
 
 // pieces is the plan. The number in each row is the last measured duration in minutes, on two cores without KVM.
+// The machines differed in speed and load, by a factor of up to four.
 var pieces = []piece{
 	goTests("install", 18, "test-install", "TestInstall/bookworm", "TestInstall/trixie").in("test/install hack/release").on("bookworm trixie"),
 	goTests("bare", 16, "bare", "TestNFSNeedsNoPackage", "TestConformanceV0", "TestSanityV1", "TestGuestWithoutShellTools", "TestMoveOnABareNode", "TestLocalOnlyHostNeedsOnlyZFS",
@@ -35,7 +36,7 @@ var pieces = []piece{
 		in(replicaTests + " test/system/outage").core("a local pod loses no synced write, and cannot write to a demoted copy"),
 	whole("years", 20, "years", "TestYears", "Upgrade Protect AddHost Migration Standby Promotion Backup Restore").
 		in("test/system/years").on("trixie").core("an encrypted database outlasts an upgrade, and the loss of all machines and keys"),
-	whole("years-from-0-4", unmeasured, "years TARN_FROM=0.4.0", "TestYears", "Upgrade Protect AddHost Migration Standby Promotion Backup Restore").
+	whole("years-from-0-4", 29, "years TARN_FROM=0.4.0", "TestYears", "Upgrade Protect AddHost Migration Standby Promotion Backup Restore").
 		in("test/system/years").on("trixie"),
 
 	whole("join", 26, "join", "TestJoin", "AddHost Migration Removal Standby Records LostCA").
@@ -46,13 +47,13 @@ var pieces = []piece{
 	whole("router-pair", 13, "router HOSTS=APair", "TestRouterWithAPair", "PowerLoss PlannedMove Records Problems").in(routerTests),
 	whole("router-tokens", 9, "router HOSTS=Tokens", "TestRouterWithTokens", "PowerLoss Records").in(routerTests),
 
-	backups("backup", 10, "Files Disks Delete Trash Clones Rollback Drain Keys RecursiveSnapshots Thick FullPool Reconcile PrivateMounts Manual ScheduleAndRetention Mistakes").
+	backups("backup", 40, "Files Disks Delete Trash Clones Rollback Drain Keys RecursiveSnapshots Thick FullPool Reconcile PrivateMounts Manual ScheduleAndRetention Mistakes").
 		core("files and disks return from their backups, also after clones, rollbacks and the trash"),
 	backups("backup-content", 21, "Browse WritesDuringTheSnapshot MappedWrites LongPaths SmallHolesTakeNoSpace RebindOfADisk RebindWithAnInheritedKey ResticAlone RepeatedRestore Installations Upgrade Password").
 		core("a backup equals its snapshot, and older or foreign data never wins"),
 	backups("backup-faults", 11, "KilledRestic KilledDaemon HungTarget FullTarget WrongPassword Damage AppendOnly PowerCuts").
 		core("an interrupted or damaged backup never counts"),
-	backups("backup-room", unmeasured, "RoomForRestores RoomForCopies RoomForASlowBackup RoomOnAnEmptyPool").
+	backups("backup-room", 9, "RoomForRestores RoomForCopies RoomForASlowBackup RoomOnAnEmptyPool").
 		core("no restore, copy or backup fills a pool"),
 	backups("backup-targets", unmeasured, "DoubtfulSetup ZoneWithoutFiles SlowUploadDelaysNoOtherVolume UnfinishedUploadOutlastsThePrune HostsShareARepository "+
 		"ScheduleNamesTheSnapshotsThatHoldTheSpace ForgetMakesRoomInAFullTarget"),
@@ -64,9 +65,9 @@ var pieces = []piece{
 	backups("backup-segments-older", unmeasured, "SegmentHistories SegmentsByTheManual SegmentsFallBack SegmentsAfterAForcedReceive SegmentsWithTheReleasedVersion"),
 	backups("backup-segments-features", unmeasured, "SegmentsWithFeatures").on("trixie"),
 	backups("backup-postgres", 3, "PostgresOnNFS PostgresOnExt4"),
-	whole("backup-hosts", 5, "backup-hosts HOSTS=TwoHosts", "TestBackupsWithTwoHosts", "Router Standby Promotion Migration").
+	whole("backup-hosts", 8, "backup-hosts HOSTS=TwoHosts", "TestBackupsWithTwoHosts", "Router Standby Promotion Migration").
 		in("test/system/backup").core("backups follow the promoted copy"),
-	whole("backup-systemd", 2, "backup-hosts HOSTS=Systemd", "TestBackupsWithSystemd", "Restore Downgrade").in("test/system/backup"),
+	whole("backup-systemd", 4, "backup-hosts HOSTS=Systemd", "TestBackupsWithSystemd", "Restore Downgrade").in("test/system/backup"),
 
 	// Only Debian 13 has NVMe's authentication, and a node that gives up a disk after a refused reconnect.
 	goTests("nvme", 36, "nvme SCENARIOS=Life|Sanity|Backup",
@@ -92,7 +93,8 @@ var pieces = []piece{
 	cluster("k8s-backup", 6),
 	cluster("k8s-plugin", 21).in("cmd/kubectl-tarn"),
 	cluster("k8s-manual", unmeasured).in("cmd/kubectl-tarn"),
-	cluster("k8s-import", unmeasured).in("cmd/kubectl-tarn").byHand(),
+	cluster("k8s-import", unmeasured).only("Moves").in("cmd/kubectl-tarn").byHand(),
+	cluster("k8s-import", unmeasured).only("Kills").in("cmd/kubectl-tarn").byHand(),
 	cluster("k8s-nvme", unmeasured),
 
 	long("volumes", unmeasured, "test/e2e", "BackupOfAllVolumes EncryptedSnapshotsAndClones EncryptedVolumesWithAMisbehavingKMS RollbackOfRekeyedVolumesWithoutDaemon "+

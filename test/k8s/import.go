@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 	"slices"
 )
@@ -10,6 +11,19 @@ const switchPage = "docs/migrating.md"
 
 // libraryPath matches a file in the output of ldd.
 var libraryPath = regexp.MustCompile(`/\S+`)
+
+// runImports plays one scenario, or both. Together, they can exceed the time that a piece of the qualification has.
+func (c *cluster) runImports(ctx context.Context, scenario string) error {
+	switch scenario {
+	case "":
+		return c.run(ctx, c.startsOtherDrivers, c.changesPort, c.importsClaims, c.interruptsImports, c.finishesImports, c.checksOtherClaims)
+	case "Moves":
+		return c.run(ctx, c.startsOtherDrivers, c.changesPort, c.importsClaims, c.finishesImports, c.checksOtherClaims)
+	case "Kills":
+		return c.run(ctx, c.startsOtherDrivers, c.changesPort, c.interruptsImports, c.checksOtherClaims)
+	}
+	return fmt.Errorf("the scenario %q is unknown: set SCENARIOS to Moves or Kills", scenario)
+}
 
 // importSteps returns steps of one file in the folder import.
 func (c *cluster) importSteps(file string, titles ...string) []act {
@@ -49,12 +63,15 @@ func (c *cluster) writeImportImages(ctx context.Context) (string, error) {
 	}, c.userFile("tarn-"+firstVersion+".oci.tar"))
 }
 
-// importsClaims meets each obstacle, and then moves five kinds of claim to Tarn and back.
+// changesPort removes the obstacles that each user with iSCSI meets.
+func (c *cluster) changesPort(ctx context.Context) error {
+	return c.acts(ctx, c.importSteps("obstacles.sh", "a pod and the port are in the way", "give Tarn another port")...)
+}
+
+// importsClaims meets the other obstacles, and then moves five kinds of claim to Tarn and back.
 func (c *cluster) importsClaims(ctx context.Context) error {
 	return c.acts(ctx, slices.Concat(
 		c.importSteps("obstacles.sh",
-			"a pod and the port are in the way",
-			"give Tarn another port",
 			"obstacles change nothing",
 			"a clone passes the claims with obstacles",
 		),
@@ -95,6 +112,12 @@ func (c *cluster) finishesImports(ctx context.Context) error {
 			c.sectionOf(switchPage, "Keep the claim's name"),
 		},
 		c.importSteps("copy.sh", "the copy is equal"),
+	)...)
+}
+
+// checksOtherClaims requires that the claims that stayed with their driver have noticed nothing.
+func (c *cluster) checksOtherClaims(ctx context.Context) error {
+	return c.acts(ctx, slices.Concat(
 		c.importSteps("moves.sh", "the other claims were served throughout"),
 		[]act{{"nothing was forbidden", c.checkPods}},
 	)...)

@@ -85,7 +85,7 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 		return c.run(ctx, c.operatesOneHost, c.operatesTwoHosts)
 	case "import":
 		c.slowTime = true
-		return c.run(ctx, c.startsOtherDrivers, c.importsClaims, c.interruptsImports, c.finishesImports)
+		return c.runImports(ctx, os.Getenv("SCENARIOS"))
 	case "manual":
 		c.slowTime = true
 		return c.run(ctx, c.startsQuickly, c.protectsClaim, c.survivesLosses)

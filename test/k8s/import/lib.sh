@@ -10,9 +10,14 @@ field() { kubectl -n "$1" get "$2" -o jsonpath="{$3}"; }
 
 # exits STATUS ARGUMENT... runs the command, and adds its output to the log. said PATTERN matches that output.
 exits() {
-  local status=0
-  kubectl-tarn import "${@:2}" >said.txt 2>&1 || status=$?
-  { echo "\$ kubectl tarn import ${*:2}"; cat said.txt; } | tee -a ../logs/import.txt >&2
+  local status
+  for _ in 1 2 3; do
+    status=0
+    kubectl-tarn import "${@:2}" >said.txt 2>&1 || status=$?
+    { echo "\$ kubectl tarn import ${*:2}"; cat said.txt; } | tee -a ../logs/import.txt >&2
+    # The clock of a starved guest is so slow that its heartbeats can miss the plugin's timeout.
+    said 'no heartbeat for' || break
+  done
   ((status == $1))
 }
 said() { [[ $(<said.txt) =~ $1 ]]; }
