@@ -93,7 +93,7 @@ var pieces = []piece{
 	cluster("k8s-backup", 6),
 	cluster("k8s-plugin", 21).in("cmd/kubectl-tarn"),
 	cluster("k8s-manual", unmeasured).in("cmd/kubectl-tarn"),
-	cluster("k8s-import", unmeasured).only("Moves").in("cmd/kubectl-tarn").byHand(),
+	cluster("k8s-import", 43).only("Moves").in("cmd/kubectl-tarn").byHand(),
 	cluster("k8s-import", unmeasured).only("Kills").in("cmd/kubectl-tarn").byHand(),
 	cluster("k8s-nvme", unmeasured),
 
