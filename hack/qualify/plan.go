@@ -31,6 +31,7 @@ var pieces = []piece{
 		"MistakeOfAMountPointOnTheStandby MistakesOfACleanup"),
 
 	long("local-suites", 33, "test/sanity/local", "LocalConformanceV0 LocalSanityV1"),
+	long("local-id-mapping", unmeasured, "test/e2e", "LocalVolumeCanBeIDMapped").on("trixie"), // CI skips it on Debian 12
 	goTests("local", 19, "local SCENARIOS=PowerLoss|Access", "TestLocalPowerLoss",
 		"TestLocalAccess/OlderNode", "TestLocalAccess/OlderController", "TestLocalAccess/Migration", "TestLocalAccess/Promotion").
 		in(replicaTests + " test/system/outage").core("a local pod loses no synced write, and cannot write to a demoted copy"),

@@ -18,6 +18,7 @@ exits() {
     # The clock of a starved guest is so slow that its heartbeats can miss the plugin's timeout.
     said 'no heartbeat for' || break
   done
+  not said 'no heartbeat for' # a lost connection must not count as an expected refusal
   ((status == $1))
 }
 said() { [[ $(<said.txt) =~ $1 ]]; }
