@@ -37,7 +37,7 @@ func TestCostOfLatency(t *testing.T) {
 		for name, restore := range map[string]func() error{
 			"image":       func() error { return d.Dump(ctx, image, ImageName, io.Discard) },
 			"one process": func() error { return d.Dump(ctx, segments, segment.Root, io.Discard) },
-			"lanes":       func() error { return d.ReadSegments(ctx, d.stored(segments), discard) },
+			"shards":      func() error { return d.ReadSegments(ctx, d.stored(segments), discard) },
 		} {
 			began := time.Now()
 			ok(t, restore())
@@ -45,8 +45,8 @@ func TestCostOfLatency(t *testing.T) {
 		}
 	}
 	ratio := func(name string) float64 { return slices.Min(seconds[name]) / slices.Min(seconds["image"]) }
-	if t.Logf("seconds: %.1f %.1f %.1f; one process %.2f, lanes %.2f", seconds["image"], seconds["one process"], seconds["lanes"], ratio("one process"), ratio("lanes")); ratio("lanes") > 1.3 {
-		t.Error("want at most 1.3 for lanes")
+	if t.Logf("seconds: %.1f %.1f %.1f; one process %.2f, shards %.2f", seconds["image"], seconds["one process"], seconds["shards"], ratio("one process"), ratio("shards")); ratio("shards") > 1.3 {
+		t.Error("want at most 1.3 for shards")
 	}
 }
 

@@ -77,7 +77,7 @@ func TestSegmentsComeBack(t *testing.T) {
 	d.wantIn(empty)
 	d.ran("backup dump")
 
-	d.write(4*mib-1, 32*mib-1, 96*mib, 3<<30, 6<<30, 1<<40-1) // the third lane has only the end of the disk
+	d.write(4*mib-1, 32*mib-1, 96*mib, 3<<30, 6<<30, 1<<40-1) // the third shard has only the end of the disk
 	first := must(d.saveFrom(empty))
 	d.write(5 * mib)
 	second := must(d.saveFrom(first.ID))

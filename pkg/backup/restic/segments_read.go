@@ -119,7 +119,7 @@ func (r *Repository) readEntries(ctx context.Context, c command, visit func(entr
 	return out, cmp.Or(err, failure)
 }
 
-// ReadSegments passes each segment of a backup to write, with up to segment.Lanes calls at a time. The disk is complete
+// ReadSegments passes each segment of a backup to write, with up to segment.Shards calls at a time. The disk is complete
 // only if ReadSegments returns nil. It needs no FUSE, and takes no lock.
 func (r *Repository) ReadSegments(ctx context.Context, from segment.Stored, write func(offset int64, content io.Reader) error) error {
 	found, err := expectSegments(from)
@@ -135,8 +135,8 @@ func (r *Repository) ReadSegments(ctx context.Context, from segment.Stored, writ
 	if from.Count*segment.Bytes <= segment.StripeBytes { // further processes would cost more than they save
 		dump(segment.Root)
 	} else {
-		for lane := range int64(segment.Lanes) {
-			dump(segment.LanePath(lane))
+		for shard := range int64(segment.Shards) {
+			dump(segment.ShardPath(shard))
 		}
 	}
 	if err := group.Wait(); err != nil {

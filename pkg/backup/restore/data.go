@@ -81,7 +81,7 @@ func (d data) writeDisk(ctx context.Context, zvol string) (isBlank bool, err err
 	}
 	defer func() { err = errors.Join(err, device.Close()) }()
 	// O_DIRECT needs aligned memory, and mmap returns whole pages.
-	buffer, err := unix.Mmap(-1, 0, segment.Lanes*chunkBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	buffer, err := unix.Mmap(-1, 0, segment.Shards*chunkBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
 		return false, fmt.Errorf("cannot allocate a buffer: %w", err)
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup/segment"
 )
 
-// writeSegments needs a buffer of chunkBytes for each lane. The disk must read as zeros, as each new zvol does. That
+// writeSegments needs a buffer of chunkBytes for each shard. The disk must read as zeros, as each new zvol does. That
 // includes a thick one, whose reservation allocates no blocks.
 func (d data) writeSegments(ctx context.Context, disk io.WriterAt, buffer []byte) (hasData bool, err error) {
-	free := make(chan []byte, segment.Lanes)
+	free := make(chan []byte, segment.Shards)
 	for part := range slices.Chunk(buffer, chunkBytes) {
 		free <- part[:0]
 	}

@@ -20,14 +20,14 @@ const (
 	SizeName = "size"
 	// Bytes is the length of a segment. Only the one at the end of a disk can be shorter.
 	Bytes = 4 << 20
-	// Lanes is the number of directories in Root, to which the stripes of the disk belong in rotation. `restic dump`
-	// fetches one file at a time, so a restore runs one process for each lane.
-	Lanes = 3
-	// StripeBytes is long enough for ZFS to read and write each lane sequentially.
+	// Shards is the number of directories in Root, to which the stripes of the disk belong in rotation. `restic dump`
+	// fetches one file at a time, so a restore runs one process for each shard.
+	Shards = 3
+	// StripeBytes is long enough for ZFS to read and write each shard sequentially.
 	StripeBytes = 8 * Bytes
-	// FolderBytes is the part of the disk that one directory in each lane covers. restic stores the whole list of a
+	// FolderBytes is the part of the disk that one directory in each shard covers. restic stores the whole list of a
 	// directory again after a change, so each has at most 256 files.
-	FolderBytes = Lanes * 256 * Bytes
+	FolderBytes = Shards * 256 * Bytes
 )
 
 // Segment is a part of a disk that has allocated blocks.
@@ -41,18 +41,18 @@ type Segment struct {
 // after a rollback. The result is a time between 1970 and 2001, which all filesystems can store.
 func VersionOf(guid uint64) int64 { return int64(guid % 1e18) }
 
-// LaneOf returns the lane of the segment at an offset.
-func LaneOf(offset int64) int64 { return offset / StripeBytes % Lanes }
+// ShardOf returns the shard of the segment at an offset.
+func ShardOf(offset int64) int64 { return offset / StripeBytes % Shards }
 
 // Name returns the name of the segment or the folder at an offset. The zeros make restic read them in order.
 func Name(offset int64) string { return fmt.Sprintf("%016d", offset) }
 
-// LanePath returns the directory of a lane in a restic snapshot.
-func LanePath(lane int64) string { return fmt.Sprintf("/%s/%d", Root, lane) }
+// ShardPath returns the directory of a shard in a restic snapshot.
+func ShardPath(shard int64) string { return fmt.Sprintf("/%s/%d", Root, shard) }
 
 // Path returns the file of a segment in a restic snapshot, such as /disk/1/0000000000000000/0000000033554432.
 func Path(offset int64) string {
-	return LanePath(LaneOf(offset)) + "/" + Name(offset-offset%FolderBytes) + "/" + Name(offset)
+	return ShardPath(ShardOf(offset)) + "/" + Name(offset-offset%FolderBytes) + "/" + Name(offset)
 }
 
 // ParsePath is the inverse of Path.

@@ -12,47 +12,47 @@ import (
 // node is the inode number of a file or a directory. It encodes the position, so the tree needs no table of nodes, and
 // a segment has the same number in each backup. restic would read a file again whose number has changed.
 //
-// The lowest three bits have the kind, the next two the lane, and the rest the offset in segments.
+// The lowest three bits have the kind, the next two the shard, and the rest the offset in segments.
 type node uint64
 
 const (
 	rootKind = fuse.FUSE_ROOT_ID + iota
 	sizeKind
-	laneKind
+	shardKind
 	folderKind
 	segmentKind
 )
 
-func nodeOf(kind, lane, offset int64) node { return node(kind | lane<<3 | offset/segment.Bytes<<5) }
+func nodeOf(kind, shard, offset int64) node { return node(kind | shard<<3 | offset/segment.Bytes<<5) }
 
 func (n node) kind() int64   { return int64(n & 7) }
-func (n node) lane() int64   { return int64(n >> 3 & 3) }
+func (n node) shard() int64  { return int64(n >> 3 & 3) }
 func (n node) offset() int64 { return int64(n>>5) * segment.Bytes }
 
 func (n node) name() string {
 	switch n.kind() {
 	case sizeKind:
 		return segment.SizeName
-	case laneKind:
-		return strconv.FormatInt(n.lane(), 10)
+	case shardKind:
+		return strconv.FormatInt(n.shard(), 10)
 	}
 	return segment.Name(n.offset())
 }
 
-// children returns the entries of a directory. All lanes exist, but only the folders that have segments.
+// children returns the entries of a directory. All shards exist, but only the folders that have segments.
 func (t *Tree) children(dir node) (list []node) {
 	switch dir.kind() {
 	case rootKind:
-		for lane := range int64(segment.Lanes) {
-			list = append(list, nodeOf(laneKind, lane, 0))
+		for shard := range int64(segment.Shards) {
+			list = append(list, nodeOf(shardKind, shard, 0))
 		}
 		list = append(list, sizeKind)
-	case laneKind:
+	case shardKind:
 		for i := 0; i < len(t.layout.Segments); {
 			offset := t.layout.Segments[i].Offset
-			if i++; segment.LaneOf(offset) == dir.lane() {
+			if i++; segment.ShardOf(offset) == dir.shard() {
 				start := offset - offset%segment.FolderBytes
-				list = append(list, nodeOf(folderKind, dir.lane(), start))
+				list = append(list, nodeOf(folderKind, dir.shard(), start))
 				i, _ = t.layout.Find(start + segment.FolderBytes)
 			}
 		}
@@ -60,8 +60,8 @@ func (t *Tree) children(dir node) (list []node) {
 		first, _ := t.layout.Find(dir.offset())
 		last, _ := t.layout.Find(dir.offset() + segment.FolderBytes)
 		for _, s := range t.layout.Segments[first:last] {
-			if segment.LaneOf(s.Offset) == dir.lane() {
-				list = append(list, nodeOf(segmentKind, dir.lane(), s.Offset))
+			if segment.ShardOf(s.Offset) == dir.shard() {
+				list = append(list, nodeOf(segmentKind, dir.shard(), s.Offset))
 			}
 		}
 	}
