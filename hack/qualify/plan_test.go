@@ -179,6 +179,29 @@ func TestChangesOfThisCheckoutRepeatTheRightPieces(t *testing.T) {
 	}
 }
 
+// The fingerprint in test/lab/prepared.go covers the inputs of test/lab.
+func TestOnlyChangesOfTheSetupDiscardThePreparedDisks(t *testing.T) {
+	checkout, err := inputs.Read("../..")
+	must(t, err)
+	files, err := checkout.Files("test/lab")
+	must(t, err)
+	for file, want := range map[string]bool{
+		"pkg/command/hasetup/layout.go":         true,
+		"hack/release/packages.go":              true,
+		"deploy/systemd/tarn.service":           true,
+		"docs/high-availability.md":             true,
+		"test/lab/failover.go":                  true,
+		"hack/vm/systemd-root":                  true,
+		"docs/development/failover.md":          false,
+		"test/system/failover/failover_test.go": false,
+		"hack/qualify/plan.go":                  false,
+	} {
+		if _, err := os.Stat(filepath.Join("../..", file)); err != nil || slices.Contains(files, file) != want {
+			t.Errorf("%s is an input: %t, want %t (%v)", file, !want, want, err)
+		}
+	}
+}
+
 func TestHelpListsTheTargetsOfEachPiece(t *testing.T) {
 	help, err := exec.Command("make", "-C", "../..", "help-all").Output()
 	must(t, err)
