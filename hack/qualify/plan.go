@@ -10,7 +10,7 @@ var pieces = []piece{
 	whole("move", 6, "move TARN_MOVES=2", "TestMove", "Neighbours CallsAfterAMove NodeRestart DirectoryDown RecoveredLocks Planned PowerLoss CalledOff Records").
 		in("test/system/move").core("a pool moves by hand without losing a write"),
 
-	failover("failover-data", unmeasured, "Verify StandbyPowerLoss ActivePowerLoss UnsyncedWrite SitePowerLoss StaleHostAlone NetworkLoss Records").
+	failover("failover-data", 68, "Verify StandbyPowerLoss ActivePowerLoss UnsyncedWrite SitePowerLoss StaleHostAlone NetworkLoss Records").
 		core("a pair loses no acknowledged write, and serves neither a stale copy nor two copies"),
 	failover("failover-mistakes", 34, "PausedHost PacemakerStops CorosyncRestarts PeerLostDuringImport ShellInPool Administration Typos BrokenUnit UnfitStandby Records"),
 	failover("failover-disks", unmeasured, "HungPool ExportsFail SwitchReboot CacheReturns EachLink BareImport Barriers Records"),

@@ -95,6 +95,18 @@ func TestResumesWithFailuresLast(t *testing.T) {
 	}
 }
 
+func TestTableShowsTheTimeLeft(t *testing.T) {
+	q := fake(t, "passes", "fails", "also")
+	q.pieces[1].minutes, q.pieces[2].minutes = 65, unmeasured
+	must(t, q.qualify(t.Context(), []string{"passes"}))
+	q.pieces = q.pieces[:1]
+	must(t, q.table())
+	out := q.out.(*strings.Builder).String()
+	if want := "The rest is planned for 1h05m, not counting 1 without a measured duration."; !strings.Contains(out, want) || strings.Count(out, "The rest") != 1 {
+		t.Errorf("want %q only in the first table:\n%s", want, out)
+	}
+}
+
 func TestResultLastsUntilAnInputChanges(t *testing.T) {
 	q := fake(t, "passes", "also")
 	q.pieces = []piece{q.pieces[0].in("test/a"), q.pieces[1].in("test/b").on("trixie")}

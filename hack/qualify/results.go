@@ -115,7 +115,8 @@ func (q qualifier) store(p piece, r result) (err error) {
 func (q qualifier) table() error {
 	w := tabwriter.NewWriter(q.out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "PIECE\tRESULT\tPLANNED\tTOOK\tREASON\tRAN AT")
-	passes, total := 0, time.Duration(0)
+	var open []piece
+	total := time.Duration(0)
 	for _, p := range q.pieces {
 		r, err := q.load(p)
 		if err != nil {
@@ -129,14 +130,34 @@ func (q qualifier) table() error {
 			took = r.Took.Round(time.Second).String()
 		}
 		if r.State == passed {
-			passes++
 			total += r.Took
+		} else {
+			open = append(open, p)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%.12s\n", p.name, r.State, planned, took, r.Reason, r.Commit)
 	}
-	fmt.Fprintf(w, "Commit %.12s has passed %d of %d pieces in %s.\nLogs: %s\n",
-		q.commit, passes, len(q.pieces), total.Round(time.Second), q.resultsDir())
+	fmt.Fprintf(w, "Commit %.12s has passed %d of %d pieces in %s.%s\nLogs: %s\n",
+		q.commit, len(q.pieces)-len(open), len(q.pieces), total.Round(time.Second), timeLeft(open), q.resultsDir())
 	return w.Flush()
+}
+
+// timeLeft returns a sentence with the planned duration of the pieces that have not passed, if there are any.
+func timeLeft(open []piece) string {
+	if len(open) == 0 {
+		return ""
+	}
+	minutes, unknown := 0, 0
+	for _, p := range open {
+		minutes += p.minutes
+		if p.minutes == unmeasured {
+			unknown++
+		}
+	}
+	text := fmt.Sprintf(" The rest is planned for %dh%02dm", minutes/60, minutes%60)
+	if unknown > 0 {
+		text += fmt.Sprintf(", not counting %d without a measured duration", unknown)
+	}
+	return text + "."
 }
 
 // printNames prints the matrix of .github/workflows/qualify.yaml.
