@@ -83,7 +83,7 @@ var pieces = []piece{
 	long("iscsi-paths", unmeasured, "pkg/attach/iscsi", "GuestSessionOutlastsRefusals GuestSessionFollowsUnderMultipath GuestPathsOutlastEachLink GuestPathsGrowRightAfterAnOutage "+
 		"GuestPathsWaitForTheOutage GuestPathsFollowTheirPool GuestPathsStayReadOnlyAndLeaveOtherDisks GuestPathsNameTheBlacklist GuestCallsRightAfterACutAreShort"),
 	whole("multipath-migration", 5, "multipath SCENARIOS=Migration", "TestMultipathInAMigration", "There BackOnOneLink Records").in(pathTests),
-	whole("multipath-failover", unmeasured, "multipath SCENARIOS=Failover", "TestMultipathInAFailover", "PlannedMove PowerLoss Records").in(pathTests),
+	whole("multipath-failover", 17, "multipath SCENARIOS=Failover", "TestMultipathInAFailover", "PlannedMove PowerLoss Records").in(pathTests),
 
 	cluster("k8s", 33).in("test/manifests/chart").core("claims keep their data through snapshots, upgrades and a dead node"),
 	cluster("k8s-rebind", 16).core("a rebuilt cluster gets its data back"),
