@@ -96,8 +96,8 @@ func TestResumesWithFailuresLast(t *testing.T) {
 }
 
 func TestTableShowsTheTimeLeft(t *testing.T) {
-	q := fake(t, "passes", "fails", "also")
-	q.pieces[1].minutes, q.pieces[2].minutes = 65, unmeasured
+	q := fake(t, "passes", "long", "short", "new")
+	q.pieces[1].minutes, q.pieces[2].minutes, q.pieces[3].minutes = 50, 15, unmeasured
 	must(t, q.qualify(t.Context(), []string{"passes"}))
 	q.pieces = q.pieces[:1]
 	must(t, q.table())
