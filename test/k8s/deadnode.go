@@ -49,22 +49,43 @@ func (c *cluster) signalKubelet(ctx context.Context, signal string) error {
 	return err
 }
 
-// thawLateNode waits until the writes fail. A timeout alone could fail them, so the target must also have refused a login.
+// thawLateNode waits until each writer is refused. A timeout alone could fail a write, so the target must also have refused a login.
 func (c *cluster) thawLateNode(ctx context.Context) (string, error) {
 	if err := c.signalMachine(lateNode, syscall.SIGCONT); err != nil {
 		return "", err
 	}
-	found, err := c.awaitRecords(ctx, lateNode, "failed")
-	if err != nil {
-		return "", err
+	var found []string
+	for _, s := range stories {
+		refusal, err := c.awaitRefusal(ctx, s)
+		if err != nil {
+			return "", err
+		}
+		found = append(found, s.protocol+": "+refusal)
 	}
-	return found, until(ctx, func(ctx context.Context) error {
+	return strings.Join(found, ", "), until(ctx, func(ctx context.Context) error {
 		log, err := c.onNode(ctx, "dmesg")
 		if err == nil && !strings.Contains(log, lateNode+" is not authorized to access iSCSI target") {
 			err = fmt.Errorf("the target has refused no login:%s", tail(log))
 		}
 		return err
 	})
+}
+
+// awaitRefusal waits for the evidence that a writer on the returned node was refused, and describes it.
+func (c *cluster) awaitRefusal(ctx context.Context, s story) (refusal string, err error) {
+	err = until(ctx, func(ctx context.Context) error {
+		journal, err := c.journal(ctx, lateNode, s)
+		if err != nil {
+			return err
+		}
+		kernelLog, err := c.on(ctx, lateNode, "dmesg")
+		if err != nil {
+			return err
+		}
+		refusal, err = findRefusal(s.protocol, journal, kernelLog)
+		return err
+	})
+	return refusal, err
 }
 
 func (c *cluster) resumeKubelet(ctx context.Context) (string, error) {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -41,4 +42,23 @@ func checkRecords(file, journals, dead, successor string) error {
 		return fmt.Errorf("%s wrote after %s had taken over:%s", dead, successor, tail(later))
 	}
 	return nil
+}
+
+// refusedLease matches an NFS client's report that the server has answered the renewal of its lease with EACCES.
+var refusedLease = regexp.MustCompile(`(?m)NFS: state manager: check lease failed on NFSv4 server \S+ with error 13$`)
+
+// findRefusal describes the evidence that a revoked node cannot write, from a writer's journal and the node's kernel log.
+//
+// Failed writes are the usual evidence, but an NFS writer may hang before enough have failed. nfsd rejects every call from an address
+// that has no export left. The client then repeats the renewal of its lease forever (nfs41_sequence_handle_errors in fs/nfs/nfs4proc.c),
+// and each open waits for that (nfs4_wait_clnt_recover in fs/nfs/nfs4state.c).
+func findRefusal(protocol, journal, kernelLog string) (string, error) {
+	failed := len(recordsWith("failed", journal))
+	switch {
+	case failed >= enoughRecords:
+		return fmt.Sprintf("%d failed", failed), nil
+	case protocol == "nfs" && refusedLease.MatchString(kernelLog):
+		return fmt.Sprintf("%d failed and the lease was refused", failed), nil
+	}
+	return "", fmt.Errorf("only %d writes over %s have failed:%s", failed, protocol, tail(journal))
 }

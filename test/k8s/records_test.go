@@ -21,3 +21,29 @@ func TestCheckRecords(t *testing.T) {
 		}
 	}
 }
+
+func TestFindRefusal(t *testing.T) {
+	const (
+		leaseFailed = "[  850.577072] NFS: state manager: check lease failed on NFSv4 server 192.0.2.10 with error "
+		refused     = leaseFailed + "13\n"
+		timedOut    = leaseFailed + "110\n"
+	)
+	for name, test := range map[string]struct {
+		protocol  string
+		failed    int
+		kernelLog string
+		want      string // empty if the test must keep waiting
+	}{
+		"enough writes have failed":         {"iscsi", 10, "", "10 failed"},
+		"too few writes have failed":        {"nfs", 9, "", ""},
+		"NFS hangs after a refused lease":   {"nfs", 9, refused, "9 failed and the lease was refused"},
+		"a timeout is not a refusal":        {"nfs", 9, timedOut, ""},
+		"the lease says nothing about NVMe": {"nvme", 9, refused, ""},
+	} {
+		journal := "written old 1\n" + strings.Repeat("failed old 2\n", test.failed)
+		got, err := findRefusal(test.protocol, journal, test.kernelLog)
+		if got != test.want || (err == nil) != (test.want != "") {
+			t.Errorf("%s: got %q and %v, want %q", name, got, err, test.want)
+		}
+	}
+}
