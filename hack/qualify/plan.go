@@ -42,7 +42,7 @@ var pieces = []piece{
 
 	whole("join", 26, "join", "TestJoin", "AddHost Migration Removal Standby Records LostCA").
 		in(joinTests).core("a removed node cannot write, and saved keys replace a lost CA"),
-	whole("switch", unmeasured, "switch", "TestSwitch", "Upgrade List FirstHost OtherMachines End Migration Records").in(joinTests),
+	whole("switch", 19, "switch", "TestSwitch", "Upgrade List FirstHost OtherMachines End Migration Records").in(joinTests),
 
 	whole("router-hosts", 20, "router HOSTS=TwoHosts", "TestRouterWithTwoHosts", "Sanity Trash MigrationAndPromotion").in(routerTests + " test/system/router/sanity"),
 	whole("router-pair", 13, "router HOSTS=APair", "TestRouterWithAPair", "PowerLoss PlannedMove Records Problems").in(routerTests),
@@ -74,8 +74,8 @@ var pieces = []piece{
 	goTests("nvme", 36, "nvme SCENARIOS=Life|Sanity|Backup",
 		"TestC40ClonesBesideTheirSource/nvme_xfs", "TestLifeOfAnNVMeVolume", "TestConformanceV0/nvme_block", "TestSanityV1", "TestLostHost").in("test/e2e test/backup").on("trixie"),
 	whole("nvme-reboot", 25, "nvme SCENARIOS=Reboot", "TestRebootWithNVMe", "Reboot PowerLoss Records").in(pathTests).on("trixie"),
-	whole("nvme-migration", unmeasured, "nvme SCENARIOS=Migration", "TestMigrate", "ThereAndBack Records Promotion").in(replicaTests).on("trixie"),
-	whole("nvme-failover", unmeasured, "nvme SCENARIOS=Failover", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss UnsyncedWrite Records").in(failoverTests),
+	whole("nvme-migration", 13, "nvme SCENARIOS=Migration", "TestMigrate", "ThereAndBack Records Promotion").in(replicaTests).on("trixie"),
+	whole("nvme-failover", 17, "nvme SCENARIOS=Failover", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss UnsyncedWrite Records").in(failoverTests),
 	whole("links", 14, "nvme SCENARIOS=Links TARN_CUTS=2", "TestLinks", "EachLink LatePath Expansion BothLinks Move Records NoPath").
 		in(pathTests).on("trixie").core("iSCSI and NVMe disks lose no write with their links"),
 	long("nvme-paths", unmeasured, "pkg/attach/nvme", "GuestALatePathTakesOverACutLink GuestIOWaitsForTheOutageAndTheDiskSurvivesIt GuestASeveredDiskIsReplacedOnlyAfterItsUnmount "+
