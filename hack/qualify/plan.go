@@ -40,7 +40,7 @@ var pieces = []piece{
 	whole("years-from-0-4", 29, "years TARN_FROM=0.4.0", "TestYears", "Upgrade Protect AddHost Migration Standby Promotion Backup Restore").
 		in("test/system/years").on("trixie"),
 
-	whole("join", 26, "join", "TestJoin", "AddHost Migration Removal Standby Records LostCA").
+	whole("join", 15, "join", "TestJoin", "AddHost Migration Removal Standby Records LostCA").
 		in(joinTests).core("a removed node cannot write, and saved keys replace a lost CA"),
 	whole("switch", 19, "switch", "TestSwitch", "Upgrade List FirstHost OtherMachines End Migration Records").in(joinTests),
 
@@ -60,7 +60,7 @@ var pieces = []piece{
 		"ScheduleNamesTheSnapshotsThatHoldTheSpace ForgetMakesRoomInAFullTarget"),
 	backups("backup-schedules", 4, "ScheduleOfTrashAndClones ScheduleAtTheHeadroom Eviction Takeover").
 		core("scheduled snapshots yield their space to running pods"),
-	backups("backup-segments", unmeasured, "SegmentHistories SegmentAudit").
+	backups("backup-segments", 18, "SegmentHistories SegmentAudit").
 		on("trixie").core("an incremental backup of a disk equals its snapshot"),
 	// On Debian 12, the history of an encrypted disk tests the fallback to images.
 	backups("backup-segments-older", unmeasured, "SegmentHistories SegmentsByTheManual SegmentsFallBack SegmentsAfterAForcedReceive SegmentsWithTheReleasedVersion"),
@@ -93,10 +93,10 @@ var pieces = []piece{
 	cluster("k8s-join", 40),
 	cluster("k8s-backup", 6),
 	cluster("k8s-plugin", 21).in("cmd/kubectl-tarn"),
-	cluster("k8s-manual", unmeasured).in("cmd/kubectl-tarn"),
+	cluster("k8s-manual", 20).in("cmd/kubectl-tarn"),
 	cluster("k8s-import", 43).only("Moves").in("cmd/kubectl-tarn").byHand(),
 	cluster("k8s-import", unmeasured).only("Kills").in("cmd/kubectl-tarn").byHand(),
-	cluster("k8s-nvme", unmeasured),
+	cluster("k8s-nvme", 21),
 
 	long("volumes", unmeasured, "test/e2e", "BackupOfAllVolumes EncryptedSnapshotsAndClones EncryptedVolumesWithAMisbehavingKMS RollbackOfRekeyedVolumesWithoutDaemon "+
 		"RollbackIsFinishedAfterACrash RollbackRefusesUsersOnTheHost RollbackWithoutSpace TopFollowsEncryptedVolumesThroughTheTrash TopFollowsReusedIDs"),
