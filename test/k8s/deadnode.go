@@ -49,7 +49,8 @@ func (c *cluster) signalKubelet(ctx context.Context, signal string) error {
 	return err
 }
 
-// thawLateNode waits until each writer is refused. A timeout alone could fail a write, so the target must also have refused a login.
+// thawLateNode resumes the frozen node, and waits until each writer is refused.
+// A timeout alone could fail a write, so the iSCSI target must also have refused a login.
 func (c *cluster) thawLateNode(ctx context.Context) (string, error) {
 	if err := c.signalMachine(lateNode, syscall.SIGCONT); err != nil {
 		return "", err
