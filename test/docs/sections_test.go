@@ -15,7 +15,7 @@ func TestSectionsOfTheKubernetesTestsExist(t *testing.T) {
 	}
 	calls := regexp.MustCompile(`\.(?:sectionOf|follow)\((\w+), "(.+?)"`).FindAllStringSubmatch(code, -1)
 	for _, m := range calls {
-		page, anchor := paths[m[1]], markdown.Parse("# " + m[2]).Headings[0]
+		page, anchor := paths[m[1]], markdown.Anchor(m[2])
 		if len(markdown.Parse(read(t, page)).Section(anchor)) == 0 {
 			t.Errorf("%s#%s is missing, or has no blocks", page, anchor)
 		}

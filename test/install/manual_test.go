@@ -89,7 +89,7 @@ func TestEveryCommandOfTheGuideHasATest(t *testing.T) {
 		}
 	}
 	for _, call := range regexp.MustCompile(`\bc\.section\("(.+?)"\)`).FindAllStringSubmatch(read(t, "../k8s/install.go"), -1) {
-		delete(untested, markdown.Parse("# " + call[1]).Headings[0])
+		delete(untested, markdown.Anchor(call[1]))
 	}
 	for anchor, lines := range untested {
 		t.Errorf("no test runs %q: add the section %s to the story, or to test/k8s/install.go", lines, anchor)
@@ -111,7 +111,7 @@ func TestEveryCommandForManyHostsHasATest(t *testing.T) {
 	steps := read(t, "../k8s/router.go")
 	untested := commands(t, "docs/many-hosts.md")
 	for _, call := range regexp.MustCompile(`\bc\.sectionOf\(routerPage, "(.+?)"`).FindAllStringSubmatch(steps, -1) {
-		delete(untested, markdown.Parse("# " + call[1]).Headings[0])
+		delete(untested, markdown.Anchor(call[1]))
 	}
 	for anchor, lines := range untested {
 		t.Errorf("no test runs %q: add the section %s to test/k8s/router.go", lines, anchor)
@@ -128,7 +128,7 @@ func wantTested(t *testing.T, page, constant string, sections map[string][]strin
 		}
 	}
 	for _, call := range regexp.MustCompile(`\bc\.sectionOf\(`+constant+`, "(.+?)"\)`).FindAllStringSubmatch(read(t, "../k8s/install.go"), -1) {
-		delete(sections, markdown.Parse("# " + call[1]).Headings[0])
+		delete(sections, markdown.Anchor(call[1]))
 	}
 	for anchor, lines := range sections {
 		t.Errorf("no test runs %q: add the section %s to the story, or to test/k8s/install.go", lines, anchor)

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
 
 // The pages whose commands the test runs.
@@ -36,7 +38,6 @@ const (
 )
 
 var (
-	fencedBlock = regexp.MustCompile("(?ms)^ *```(console|yaml)\n(.*?)^ *```")
 	namedYAML   = regexp.MustCompile(`^# (\w+\.yaml)\n`)
 	remoteCRDs  = regexp.MustCompile(`-k "https://\S+/crd\?\S+`)
 	remoteRoles = regexp.MustCompile(`-k "https://\S+/snapshot-controller\?\S+`)
@@ -84,18 +85,13 @@ func (c *cluster) sectionOf(path, title string, edits ...string) act {
 		if err != nil {
 			return "", err
 		}
-		offset := strings.Index(string(page), "# "+title+"\n")
-		if offset < 0 {
-			return "", fmt.Errorf("the section %q is missing", title)
-		}
-		text, _, _ := strings.Cut(string(page[offset:]), "\n##")
 		blocks := map[string]string{}
-		for _, b := range fencedBlock.FindAllStringSubmatch(text, -1) {
-			blocks[b[1]] += b[2]
+		for _, block := range markdown.Parse(string(page)).Section(markdown.Anchor(title)) {
+			blocks[block.Language] += block.Text
 		}
 		script := strings.ReplaceAll(blocks["console"], "\\\n", "")
 		if script == "" {
-			return "", fmt.Errorf("the section %q has no commands", title)
+			return "", fmt.Errorf("the section %q is missing, or has no commands", title)
 		}
 		if path == manual { // its scenarios require that a deleted claim leaves no dataset, so their classes have no trash
 			script = strings.ReplaceAll(script, "defaults=0.4", "nodeConfig.iscsiOutage=30m")

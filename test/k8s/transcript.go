@@ -40,7 +40,7 @@ func (c *cluster) follow(path, title string) act {
 			return "", err
 		}
 		count := 0
-		for _, block := range markdown.Parse(string(page)).Section(markdown.Parse("# " + title).Headings[0]) {
+		for _, block := range markdown.Parse(string(page)).Section(markdown.Anchor(title)) {
 			block.Text = standIns.Replace(block.Text)
 			if block.Language != "console" {
 				if err := c.saveNamed(block); err != nil {

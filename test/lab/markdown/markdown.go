@@ -93,7 +93,7 @@ func Parse(text string) Doc {
 		default:
 			prose.WriteString(line + "\n")
 			if title := strings.TrimLeft(line, "#"); title != line && strings.HasPrefix(title, " ") {
-				d.Headings = append(d.Headings, d.anchor(title))
+				d.Headings = append(d.Headings, Anchor(title))
 			}
 		}
 		blank = strings.TrimSpace(line) == ""
@@ -110,8 +110,8 @@ func Parse(text string) Doc {
 	return d
 }
 
-// anchor returns GitHub's anchor for a heading.
-func (d Doc) anchor(title string) string {
+// Anchor returns GitHub's anchor for a heading.
+func Anchor(title string) string {
 	var b strings.Builder
 	for _, r := range strings.ToLower(strings.TrimSpace(title)) {
 		switch {
