@@ -118,13 +118,15 @@ size: build ## [1 min] Print the size of bin/tarn
 
 ##@ Qualification of a release
 
+QUALIFY_FLAGS = $(if $(PIECE_LIMIT),-limit $(PIECE_LIMIT)) $(if $(PIECE_JOBS),-jobs $(PIECE_JOBS))
+
 .PHONY: qualify
 qualify: build-qualify ## [20 h] Run or resume the tests that a release must pass; PIECES='move bare' selects
-	@bin/qualify $(if $(PIECE_LIMIT),-limit $(PIECE_LIMIT)) $(PIECES)
+	@bin/qualify $(QUALIFY_FLAGS) $(PIECES)
 
 .PHONY: qualify-core
 qualify-core: build-qualify ## [4 h] Run or resume the part of the qualification that tests each promise about data once
-	@bin/qualify -core $(if $(PIECE_LIMIT),-limit $(PIECE_LIMIT))
+	@bin/qualify -core $(QUALIFY_FLAGS)
 
 .PHONY: qualify-table
 qualify-table: build-qualify ## [5 s] List the pieces, with the results that hold for this checkout

@@ -8,7 +8,7 @@ import (
 
 const (
 	pieceLimit = 2 * time.Hour
-	// toolsLimit allows for building the guest images or Kubernetes, which later runs find in the cache.
+	// toolsLimit allows for building the guest images and Kubernetes, which later runs find in the cache.
 	toolsLimit = 2 * time.Hour
 )
 
@@ -34,6 +34,8 @@ type piece struct {
 	promise string
 	// isByHand is true if the piece needs programs that a person must install, so that no workflow can run it.
 	isByHand bool
+	// isAlone is true if no other piece may run at the same time.
+	isAlone bool
 }
 
 // in adds packages.
@@ -67,6 +69,13 @@ func (p piece) byHand() piece {
 	return p
 }
 
+// alone gives the piece the whole machine. A pair needs that, because Pacemaker fences a starved host, and because
+// the pairs share the prepared disks.
+func (p piece) alone() piece {
+	p.isAlone = true
+	return p
+}
+
 func corePieces() []piece {
 	return slices.DeleteFunc(slices.Clone(pieces), func(p piece) bool { return p.promise == "" })
 }
@@ -96,7 +105,7 @@ func selected(name string, minutes int, target, test, scenarios string) piece {
 }
 
 func failover(name string, minutes int, scenarios string) piece {
-	return selected(name, minutes, "failover DISKS=DRBD TARN_MOVES=1 TARN_LOAD=1", "TestFailoverWithDRBD", scenarios).in(failoverTests)
+	return selected(name, minutes, "failover DISKS=DRBD TARN_MOVES=1 TARN_LOAD=1", "TestFailoverWithDRBD", scenarios).in(failoverTests).alone()
 }
 
 // named returns a piece whose target selects whole tests. The scenarios are their names without "Test".

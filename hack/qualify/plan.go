@@ -3,7 +3,8 @@ package main
 // pieces is the plan. The number in each row is the last measured duration in minutes, on two cores without KVM.
 // The machines differed in speed and load, by a factor of up to four.
 var pieces = []piece{
-	goTests("install", 18, "test-install", "TestInstall/bookworm", "TestInstall/trixie").in("test/install hack/release").on("bookworm trixie"),
+	// This piece installs packages on this machine, and apt runs only once at a time.
+	goTests("install", 18, "test-install", "TestInstall/bookworm", "TestInstall/trixie").in("test/install hack/release").on("bookworm trixie").alone(),
 	goTests("bare", 16, "bare", "TestNFSNeedsNoPackage", "TestConformanceV0", "TestSanityV1", "TestGuestWithoutShellTools", "TestMoveOnABareNode", "TestLocalOnlyHostNeedsOnlyZFS",
 		"TestCheckPasses", "TestTheWayFromTrueNAS", "TestGuestDeadServerWithoutShellTools", "TestGuestMountsMatchThoseOfTheHostsProgram", "TestGuestMountsMatchThoseOfTheHostsPrograms").
 		in("test/bare pkg/mount pkg/attach/nfs pkg/node test/system/move"),
@@ -16,8 +17,8 @@ var pieces = []piece{
 	failover("failover-disks", unmeasured, "HungPool ExportsFail SwitchReboot CacheReturns EachLink BareImport Barriers Records"),
 	failover("failover-outages", unmeasured, "HolderLost LinkCut WitnessLost DaemonRestart ServerStops DiskFails IdleNode RollingReboot SourceLostDuringResync Records"),
 	failover("failover-repairs", 62, "FrozenHost DaemonHangs DeadNode SplitBrain ChangeSetting LargerDisks Records FullPool StaleCopy Undo"),
-	whole("failover-shared", 20, "failover DISKS=SharedDisks", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss UnsyncedWrite NetworkLoss Records").in(failoverTests),
-	whole("failover-upgrade", 18, "failover DISKS=Upgrade", "TestFailoverWithUpgrade", "Packages Joined Split Switch Records").in(failoverTests),
+	whole("failover-shared", 20, "failover DISKS=SharedDisks", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss UnsyncedWrite NetworkLoss Records").in(failoverTests).alone(),
+	whole("failover-upgrade", 18, "failover DISKS=Upgrade", "TestFailoverWithUpgrade", "Packages Joined Split Switch Records").in(failoverTests).alone(),
 
 	// Debian 12's OpenZFS must not send encrypted volumes.
 	selected("migrate", 10, "migrate TARN_MOVES=1", "TestMigrate", "Obstacles ThereAndBack Interruptions Records Promotion").
@@ -45,8 +46,8 @@ var pieces = []piece{
 	whole("switch", 19, "switch", "TestSwitch", "Upgrade List FirstHost OtherMachines End Migration Records").in(joinTests),
 
 	whole("router-hosts", 20, "router HOSTS=TwoHosts", "TestRouterWithTwoHosts", "Sanity Trash MigrationAndPromotion").in(routerTests + " test/system/router/sanity"),
-	whole("router-pair", 13, "router HOSTS=APair", "TestRouterWithAPair", "PowerLoss PlannedMove Records Problems").in(routerTests),
-	whole("router-tokens", 9, "router HOSTS=Tokens", "TestRouterWithTokens", "PowerLoss Records").in(routerTests),
+	whole("router-pair", 13, "router HOSTS=APair", "TestRouterWithAPair", "PowerLoss PlannedMove Records Problems").in(routerTests).alone(),
+	whole("router-tokens", 9, "router HOSTS=Tokens", "TestRouterWithTokens", "PowerLoss Records").in(routerTests).alone(),
 
 	backups("backup", 40, "Files Disks Delete Trash Clones Rollback Drain Keys RecursiveSnapshots Thick FullPool Reconcile PrivateMounts Manual ScheduleAndRetention Mistakes").
 		core("files and disks return from their backups, also after clones, rollbacks and the trash"),
@@ -75,7 +76,7 @@ var pieces = []piece{
 		"TestC40ClonesBesideTheirSource/nvme_xfs", "TestLifeOfAnNVMeVolume", "TestConformanceV0/nvme_block", "TestSanityV1", "TestLostHost").in("test/e2e test/backup").on("trixie"),
 	whole("nvme-reboot", 25, "nvme SCENARIOS=Reboot", "TestRebootWithNVMe", "Reboot PowerLoss Records").in(pathTests).on("trixie"),
 	whole("nvme-migration", 13, "nvme SCENARIOS=Migration", "TestMigrate", "ThereAndBack Records Promotion").in(replicaTests).on("trixie"),
-	whole("nvme-failover", 17, "nvme SCENARIOS=Failover", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss UnsyncedWrite Records").in(failoverTests),
+	whole("nvme-failover", 17, "nvme SCENARIOS=Failover", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss UnsyncedWrite Records").in(failoverTests).alone(),
 	whole("links", 14, "nvme SCENARIOS=Links TARN_CUTS=2", "TestLinks", "EachLink LatePath Expansion BothLinks Move Records NoPath").
 		in(pathTests).on("trixie").core("iSCSI and NVMe disks lose no write with their links"),
 	long("nvme-paths", unmeasured, "pkg/attach/nvme", "GuestALatePathTakesOverACutLink GuestIOWaitsForTheOutageAndTheDiskSurvivesIt GuestASeveredDiskIsReplacedOnlyAfterItsUnmount "+
@@ -83,7 +84,7 @@ var pieces = []piece{
 	long("iscsi-paths", unmeasured, "pkg/attach/iscsi", "GuestSessionOutlastsRefusals GuestSessionFollowsUnderMultipath GuestPathsOutlastEachLink GuestPathsGrowRightAfterAnOutage "+
 		"GuestPathsWaitForTheOutage GuestPathsFollowTheirPool GuestPathsStayReadOnlyAndLeaveOtherDisks GuestPathsNameTheBlacklist GuestCallsRightAfterACutAreShort"),
 	whole("multipath-migration", 5, "multipath SCENARIOS=Migration", "TestMultipathInAMigration", "There BackOnOneLink Records").in(pathTests),
-	whole("multipath-failover", 17, "multipath SCENARIOS=Failover", "TestMultipathInAFailover", "PlannedMove PowerLoss Records").in(pathTests),
+	whole("multipath-failover", 17, "multipath SCENARIOS=Failover", "TestMultipathInAFailover", "PlannedMove PowerLoss Records").in(pathTests).alone(),
 
 	cluster("k8s", 33).in("test/manifests/chart").core("claims keep their data through snapshots, upgrades and a dead node"),
 	cluster("k8s-rebind", 16).core("a rebuilt cluster gets its data back"),
@@ -94,8 +95,9 @@ var pieces = []piece{
 	cluster("k8s-backup", 6),
 	cluster("k8s-plugin", 21).in("cmd/kubectl-tarn"),
 	cluster("k8s-manual", 20).in("cmd/kubectl-tarn"),
-	cluster("k8s-import", 43).only("Moves").in("cmd/kubectl-tarn").byHand(),
-	cluster("k8s-import", unmeasured).only("Kills").in("cmd/kubectl-tarn").byHand(),
+	// The plugin misses the heartbeats of a starved guest.
+	cluster("k8s-import", 43).only("Moves").in("cmd/kubectl-tarn").byHand().alone(),
+	cluster("k8s-import", unmeasured).only("Kills").in("cmd/kubectl-tarn").byHand().alone(),
 	cluster("k8s-nvme", 21),
 
 	long("volumes", unmeasured, "test/e2e", "BackupOfAllVolumes EncryptedSnapshotsAndClones EncryptedVolumesWithAMisbehavingKMS RollbackOfRekeyedVolumesWithoutDaemon "+

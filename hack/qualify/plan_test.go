@@ -117,6 +117,25 @@ func TestEachLongTestHasAPieceOrIsAMeasurement(t *testing.T) {
 	}
 }
 
+func TestEachPieceWithAPairRunsAlone(t *testing.T) {
+	files, err := git("../..", "grep", "-l", "lab.NewFailoverCluster(", "--", "test/system")
+	must(t, err)
+	for file := range strings.FieldsSeq(files) {
+		text, err := os.ReadFile(filepath.Join("../..", file))
+		must(t, err)
+		for function := range strings.SplitSeq(string(text), "\nfunc ") {
+			if !strings.Contains(function, "lab.NewFailoverCluster(") {
+				continue
+			}
+			test, _, _ := strings.Cut(function, "(")
+			users := slices.DeleteFunc(slices.Clone(pieces), func(p piece) bool { return !strings.Contains(p.proofs[0], " "+test+"/") })
+			if len(users) == 0 || slices.ContainsFunc(users, func(p piece) bool { return !p.isAlone }) {
+				t.Errorf("%s of %s starts a pair, so it must be a test whose pieces all run alone", test, file)
+			}
+		}
+	}
+}
+
 func TestEachFurtherImageHasAProof(t *testing.T) {
 	for _, p := range pieces {
 		for _, image := range p.images[1:] {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,11 +22,42 @@ import (
 // grace is the time that a process has to exit after a signal.
 const grace = 30 * time.Second
 
+// buildTools builds the images and programs of all pieces beforehand, because a compiler would starve running guests.
+func (q qualifier) buildTools(ctx context.Context, pending []piece) error {
+	if len(pending) == 0 {
+		return nil
+	}
+	var tools, images []string
+	for _, p := range pending {
+		tools, images = append(tools, p.tools...), append(images, p.images...)
+	}
+	log, err := os.Create(filepath.Join(q.resultsDir(), "tools.log"))
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	q.out.Printf("building the tools that are missing, see %s", log.Name())
+	args := append(unique(tools), "IMAGES="+strings.Join(unique(images), " "))
+	if err := q.runMake(ctx, toolsLimit, args, log, func() bool { return false }); err != nil {
+		return fmt.Errorf("cannot build the tools, see %s: %w", log.Name(), cmp.Or(context.Cause(ctx), err))
+	}
+	return nil
+}
+
+// unique returns the words without repetitions, in the order of their first occurrence.
+func unique(words []string) (kept []string) {
+	for _, word := range words {
+		if !slices.Contains(kept, word) {
+			kept = append(kept, word)
+		}
+	}
+	return kept
+}
+
 // play runs a piece, and returns the duration of its target and the fingerprint of the inputs at its start.
 func (q qualifier) play(ctx context.Context, p piece, log *os.File) (time.Duration, string, error) {
-	toolsErr := q.runMake(ctx, toolsLimit, append(slices.Clone(p.tools), "IMAGES="+strings.Join(p.images, " ")), log, func() bool { return false })
 	fingerprint, err := q.fingerprint(p)
-	if err = errors.Join(toolsErr, err); err != nil {
+	if err != nil {
 		return 0, fingerprint, err
 	}
 	proofs := p.proofs
@@ -54,18 +86,20 @@ func checkLog(log *os.File, proofs []string) error {
 	return nil
 }
 
-// runMake runs make until it exits or isEnough returns true. It then ends all processes, and removes the guests' disks.
+// runMake runs make until it exits or isEnough returns true. It then ends all processes of that make, and removes the guests' disks.
 func (q qualifier) runMake(ctx context.Context, limit time.Duration, args []string, log *os.File, isEnough func() bool) (err error) {
 	temp, err := os.MkdirTemp("", "q") // short, because it will hold Unix sockets
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, endMarked(q.mark()), os.RemoveAll(temp)) }()
+	// This variable separates the guests of concurrent pieces, which can have equal names. It also marks their processes.
+	guests := "TARN_VM_STATE=" + filepath.Join(temp, "vm")
+	defer func() { err = errors.Join(err, endMarked(guests), os.RemoveAll(temp)) }()
 	cmd := exec.Command("make", args...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = q.tree, log, log
-	cmd.Env = append(q.environment(), "GOTMPDIR="+temp)   // for testing.T.TempDir; TMPDIR would break the chroots of hack/vm
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must not look like a failure of the piece
-	fmt.Fprintln(log, "qualify: make", strings.Join(args, " "))
+	cmd.Env = append(q.environment(), guests, "GOTMPDIR="+temp) // for testing.T.TempDir; TMPDIR would break the chroots of hack/vm
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}       // Ctrl-C must not look like a failure of the piece
+	fmt.Fprintln(log, "qualify: make -C", q.tree, strings.Join(args, " "))
 	if err := cmd.Start(); err != nil {
 		return err
 	}
@@ -99,7 +133,7 @@ func (q qualifier) environment() []string {
 		"TARN_CACHE="+filepath.Dir(q.dir), "TARN_PREPARED="+q.dir, fmt.Sprint("TARN_SEED=", crc32.ChecksumIEEE([]byte(q.commit))))
 }
 
-// mark returns the variable that all processes of a piece inherit. A process group would miss the guests,
+// mark returns the variable that all processes of a run inherit. A process group would miss the guests,
 // which leave it. The lock makes the value unique.
 func (q qualifier) mark() string { return "TARN_QUALIFY=" + q.dir }
 

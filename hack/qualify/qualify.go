@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"log"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,11 +19,12 @@ import (
 type qualifier struct {
 	pieces       []piece
 	limit        time.Duration
+	jobs         int
 	tree, commit string
 	checkout     *inputs.Checkout
-	// dir holds the prepared disks, and the last result of each piece.
+	// dir holds the prepared disks, the clones of further jobs, and the last result of each piece.
 	dir       string
-	out       io.Writer
+	out       *log.Logger
 	startOnly bool
 }
 
@@ -56,15 +57,12 @@ func (q qualifier) qualify(ctx context.Context, names []string) (err error) {
 	if !q.startOnly {
 		defer func() { err = errors.Join(err, q.table()) }()
 	}
-	var failures []string
-	for _, p := range pending {
-		r, err := q.record(ctx, p)
-		if err != nil {
-			return fmt.Errorf("cannot finish %s: %w", p.name, err)
-		}
-		if r.State == failed {
-			failures = append(failures, p.name)
-		}
+	if err := q.buildTools(ctx, pending); err != nil {
+		return err
+	}
+	failures, err := q.recordAll(ctx, pending)
+	if err != nil {
+		return err
 	}
 	if len(failures) > 0 {
 		return fmt.Errorf("failed: %s", strings.Join(failures, " "))
@@ -106,19 +104,19 @@ func (q qualifier) record(ctx context.Context, p piece) (result, error) {
 	} else if err := os.RemoveAll(q.file(p, ".json")); err != nil { // an earlier pass must not outlast its log
 		return r, err
 	}
-	log, err := os.Create(q.file(p, suffix))
+	output, err := os.Create(q.file(p, suffix))
 	if err != nil {
 		return r, err
 	}
-	defer log.Close()
-	fmt.Fprintf(q.out, "%s: running, see %s\n", p.name, log.Name())
-	if r.Took, r.Fingerprint, err = q.play(ctx, p, log); err != nil {
+	defer output.Close()
+	q.out.Printf("%s: running, see %s", p.name, output.Name())
+	if r.Took, r.Fingerprint, err = q.play(ctx, p, output); err != nil {
 		r.State, r.Reason = failed, strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
 	if err := errors.Join(context.Cause(ctx), q.checkTree()); err != nil {
 		return r, err
 	}
-	fmt.Fprintf(q.out, "%s: %s after %s %s\n", p.name, r.State, r.Took.Round(time.Second), r.Reason)
+	q.out.Printf("%s: %s after %s %s", p.name, r.State, r.Took.Round(time.Second), r.Reason)
 	if q.startOnly {
 		return r, nil
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"log"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,7 +22,7 @@ func must(t *testing.T, err error) {
 
 // fake returns a qualifier for a new repository with testdata/Makefile. Each target is a piece.
 func fake(t *testing.T, targets ...string) qualifier {
-	q := qualifier{limit: poll.DefaultLimit, tree: t.TempDir(), dir: filepath.Join(t.TempDir(), "qualify"), out: new(strings.Builder)}
+	q := qualifier{limit: poll.DefaultLimit, tree: t.TempDir(), dir: filepath.Join(t.TempDir(), "qualify"), out: log.New(new(strings.Builder), "", 0)}
 	for _, target := range targets {
 		q.pieces = append(q.pieces, goTests(target, 1, target, "TestA/One"))
 	}
@@ -89,7 +90,7 @@ func TestResumesWithFailuresLast(t *testing.T) {
 		t.Errorf("ran %q, want %q", got, want)
 	}
 	for _, want := range []string{"also    not run", "fails   FAILED", "passed 2 of 3"} {
-		if out := q.out.(*strings.Builder).String(); !strings.Contains(out, want) {
+		if out := q.out.Writer().(*strings.Builder).String(); !strings.Contains(out, want) {
 			t.Errorf("the output lacks %q:\n%s", want, out)
 		}
 	}
@@ -101,7 +102,7 @@ func TestTableShowsTheTimeLeft(t *testing.T) {
 	must(t, q.qualify(t.Context(), []string{"passes"}))
 	q.pieces = q.pieces[:1]
 	must(t, q.table())
-	out := q.out.(*strings.Builder).String()
+	out := q.out.Writer().(*strings.Builder).String()
 	if want := "The rest is planned for 1h05m, not counting 1 without a measured duration."; !strings.Contains(out, want) || strings.Count(out, "The rest") != 1 {
 		t.Errorf("want %q only in the first table:\n%s", want, out)
 	}
@@ -164,11 +165,17 @@ func TestStoresNoFalsePass(t *testing.T) {
 }
 
 func TestAnUnfinishedRunDiscardsTheEarlierPass(t *testing.T) {
-	q := fake(t, "passes")
+	q := fake(t, "held-a")
+	release(t, q, "held-a")
 	must(t, q.qualify(t.Context(), nil))
+	must(t, errors.Join(os.Remove(filepath.Join(q.dir, "held-a.released")), os.Remove(filepath.Join(q.dir, "held-a.tree"))))
 	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { done <- q.qualify(ctx, []string{"held-a"}) }()
+	awaitStart(t, q, "held-a")
 	cancel()
-	wantError(t, q.qualify(ctx, []string{"passes"}), "canceled")
+	wantError(t, <-done, "canceled")
 	wantResult(t, q, notRun, "")
 }
 

@@ -113,7 +113,7 @@ func (q qualifier) store(p piece, r result) (err error) {
 
 // table prints the results that hold for the checkout.
 func (q qualifier) table() error {
-	w := tabwriter.NewWriter(q.out, 0, 0, 2, ' ', 0)
+	w := tabwriter.NewWriter(q.out.Writer(), 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "PIECE\tRESULT\tPLANNED\tTOOK\tREASON\tRAN AT")
 	var open []piece
 	total := time.Duration(0)
@@ -168,5 +168,5 @@ func (q qualifier) printNames() error {
 			names = append(names, p.name)
 		}
 	}
-	return json.NewEncoder(q.out).Encode(names)
+	return json.NewEncoder(q.out.Writer()).Encode(names)
 }

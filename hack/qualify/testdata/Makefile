@@ -1,7 +1,8 @@
 PASS = echo $@ >>$(TARN_PREPARED)/runs; echo '    --- PASS: TestA/One (1s)'
 .SILENT:
 
-vm-images: ; true
+vm-images: ; echo $(IMAGES) >>$(TARN_PREPARED)/images
+broken-tool: ; false
 passes also: ; $(PASS)
 fails: ; $(PASS); false
 empty: ; echo '--- PASS: TestA (1s)'; echo PASS
@@ -9,6 +10,13 @@ edits: ; $(PASS); touch new.go
 commits: ; $(PASS); git commit --allow-empty -m b
 rebuilds: ; $(PASS); install -D /dev/null $(TARN_CACHE)/vm-bookworm-0123/root.ext4
 settings: ; $(PASS); test -z '$(TARN_CACHES)$(SCENARIOS)$(filter -short,$(GOFLAGS))' && test '$(TARN_SEED)' -ge 0 && test '$(TARN_REQUIRE_KVM)' = 1
+
+held-%:
+	echo $(TARN_VM_STATE) >$(TARN_PREPARED)/$@.state; pwd >$(TARN_PREPARED)/$@.tree
+	until test -e $(TARN_PREPARED)/$@.released; do sleep 0.05; done; $(PASS)
+
+# The pause is the piece's work, during which no other piece may start.
+slow-%: ; echo start >>$(TARN_PREPARED)/runs; sleep 0.3; $(PASS)
 
 # Like a guest, the child leaves the process group.
 hangs: ; setsid bash guest & wait

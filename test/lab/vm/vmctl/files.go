@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"io"
@@ -42,7 +43,7 @@ func selectImage(suite string) error {
 // stateDir returns the parent of this user's guest directories. It is short because Unix
 // socket paths are limited in length.
 func stateDir() (string, error) {
-	dir := fmt.Sprintf("/var/tmp/tarn-vm-%d", os.Getuid())
+	dir := cmp.Or(os.Getenv("TARN_VM_STATE"), fmt.Sprintf("/var/tmp/tarn-vm-%d", os.Getuid()))
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"context"
+	"path/filepath"
+	"testing"
+
+	"github.com/tarn-csi/tarn/test/poll"
+)
+
+// background starts a run with two jobs. Each piece whose name starts with "held-" runs until release is called for it.
+func background(ctx context.Context, q qualifier) <-chan error {
+	q.jobs = 2
+	done := make(chan error, 1)
+	go func() { done <- q.qualify(ctx, nil) }()
+	return done
+}
+
+func awaitStart(t *testing.T, q qualifier, name string) {
+	t.Helper()
+	poll.Until(t, "the start of "+name, func() bool { return note(t, q, name+".tree") != "" })
+}
+
+func release(t *testing.T, q qualifier, name string) {
+	write(t, filepath.Join(q.dir, name+".released"), "")
+}
+
+func TestTwoPiecesRunAtOnceAndShareNothing(t *testing.T) {
+	q := fake(t, "held-a", "fails", "held-b")
+	done := background(t.Context(), q)
+	awaitStart(t, q, "held-a")
+	awaitStart(t, q, "held-b")
+	for _, suffix := range []string{".tree", ".state"} {
+		if dir := note(t, q, "held-a"+suffix); dir == note(t, q, "held-b"+suffix) {
+			t.Errorf("both pieces have %q in %s", dir, suffix)
+		}
+	}
+	release(t, q, "held-a")
+	release(t, q, "held-b")
+	if err := <-done; err == nil || err.Error() != "failed: fails" {
+		t.Errorf("got %v, want only one failure", err)
+	}
+	wantResult(t, q, passed, "") // the end of "fails" has spared its processes
+}
+
+func TestAPieceThatRunsAloneHasNoNeighbour(t *testing.T) {
+	q := fake(t, "slow-a", "slow-b", "slow-c")
+	q.pieces[1] = q.pieces[1].alone()
+	must(t, <-background(t.Context(), q))
+	if got, want := note(t, q, "runs"), "start slow-a start slow-b start slow-c"; got != want {
+		t.Errorf("ran %q, want %q", got, want)
+	}
+}
+
+func TestEachRunClonesItsOwnCommit(t *testing.T) {
+	q := fake(t, "passes", "also")
+	must(t, <-background(t.Context(), q))
+	commit(t, &q, "cmd/tarn/main.go", "package main")
+	must(t, <-background(t.Context(), q))
+	if head, err := git(filepath.Join(q.dir, "job-2"), "rev-parse", "HEAD"); head != q.commit {
+		t.Errorf("the clone is at %q, want %s (%v)", head, q.commit, err)
+	}
+}
+
+func TestInterruptionEndsAllJobs(t *testing.T) {
+	q := fake(t, "held-a", "held-b", "passes")
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	done := background(ctx, q)
+	awaitStart(t, q, "held-a")
+	awaitStart(t, q, "held-b")
+	cancel()
+	wantError(t, <-done, "canceled")
+	if pids, err := marked(q.mark()); len(pids) > 0 || err != nil || note(t, q, "runs") != "" {
+		t.Errorf("the processes %v remain, and %q has run (%v)", pids, note(t, q, "runs"), err)
+	}
+}
+
+func TestBuildsAllToolsOnceAndFirst(t *testing.T) {
+	q := fake(t, "passes", "also")
+	q.pieces[1] = q.pieces[1].on("trixie bookworm")
+	q.pieces[1].tools = []string{"vm-images", "broken-tool"}
+	wantError(t, q.qualify(t.Context(), nil), "tools.log")
+	if images, runs := note(t, q, "images"), note(t, q, "runs"); images != "bookworm trixie" || runs != "" {
+		t.Errorf("built %q and ran %q", images, runs)
+	}
+}
