@@ -2,87 +2,106 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"sync"
 
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 )
 
-// recordAll starts the pieces in their order, up to q.jobs at a time, and returns the names of those that have failed.
-// Most pieces keep only one core busy, because their guests wait for each other.
-func (q qualifier) recordAll(ctx context.Context, pending []piece) ([]string, error) {
-	idleTrees, err := q.trees(pending)
-	if err != nil {
-		return nil, err
-	}
-	jobs := int64(cap(idleTrees))
-	idleJobs := semaphore.NewWeighted(jobs)
-	failures := make([]string, len(pending))
-	group, running := errgroup.WithContext(ctx)
-	for i, p := range pending {
-		needed := int64(1)
-		if p.isAlone {
-			needed = jobs
-		}
-		if idleJobs.Acquire(running, needed) != nil {
-			break // the cause is returned below
-		}
-		group.Go(func() error {
-			job := q
-			if !p.isAlone {
-				job.tree = <-idleTrees
-			}
-			r, err := job.record(running, p)
-			if err != nil {
-				return fmt.Errorf("cannot finish %s: %w", p.name, err) // keeps its job, so that no further piece starts
-			}
-			if r.State == failed {
-				failures[i] = p.name
-			}
-			if !p.isAlone {
-				idleTrees <- job.tree
-			}
-			idleJobs.Release(needed)
-			return nil
-		})
-	}
-	if err := group.Wait(); err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(failures, func(name string) bool { return name == "" }), context.Cause(ctx)
+// job runs one piece at a time. Its tree is its own clone of the commit, because each piece rewrites bin and build,
+// and because an edit in the user's checkout must not reach a running piece.
+type job struct {
+	qualifier
+	// temp holds the disks and sockets of the running piece.
+	temp string
 }
 
-// trees returns a checkout for each job. Two pieces cannot share one, because each rewrites bin and build.
-// The clones remain until the next run needs them, because a failed cluster test leaves its logs there.
-func (q qualifier) trees(pending []piece) (chan string, error) {
-	sharing := slices.DeleteFunc(slices.Clone(pending), func(p piece) bool { return p.isAlone })
-	count := max(1, min(q.jobs, len(sharing)))
-	if q.startOnly {
-		count = 1 // the checkout may have changes, which a clone would lack
+// tempDir returns the parent of the jobs' temporary directories. Its name is short, because it will hold Unix sockets,
+// and the same in each run, so that the next run finds the disks of a killed one. /tmp could be in memory.
+func (q qualifier) tempDir() string {
+	return fmt.Sprintf("/var/tmp/q%08x", crc32.ChecksumIEEE([]byte(q.dir)))
+}
+
+// newJobs replaces the clones of the last run.
+func (q qualifier) newJobs() (jobs []job, _ error) {
+	if q.startOnly { // the checkout may have changes, which a clone would lack
+		return []job{{q, filepath.Join(q.tempDir(), "1")}}, nil
 	}
-	trees := make(chan string, count)
-	trees <- q.tree
-	for len(trees) < count {
-		clone := filepath.Join(q.dir, fmt.Sprint("job-", len(trees)+1))
-		if err := q.cloneTo(clone); err != nil {
+	for i := range q.jobs {
+		number := strconv.Itoa(i + 1)
+		j := job{q, filepath.Join(q.tempDir(), number)}
+		j.tree = filepath.Join(q.dir, "job-"+number)
+		if err := q.cloneTo(j.tree); err != nil {
 			return nil, err
 		}
-		trees <- clone
+		jobs = append(jobs, j)
 	}
-	return trees, nil
+	return jobs, nil
 }
 
 // cloneTo replaces dir with a checkout of the commit.
 func (q qualifier) cloneTo(dir string) error {
+	source, err := os.Stat(q.tree)
+	if err != nil {
+		return err
+	}
+	if old, err := os.Stat(dir); err == nil && os.SameFile(source, old) {
+		return fmt.Errorf("each run replaces %s: move your changes to another checkout, and qualify there", dir)
+	}
 	if err := os.RemoveAll(dir); err != nil {
 		return err
 	}
 	if _, err := git(q.tree, "clone", "--quiet", "--no-checkout", ".", dir); err != nil {
 		return err
 	}
-	_, err := git(dir, "checkout", "--quiet", "--detach", q.commit)
+	_, err = git(dir, "checkout", "--quiet", "--detach", q.commit)
 	return err
+}
+
+// recordAll gives the pieces to the jobs in their order, and returns the names of those that have failed.
+// If a piece ends without a result, the running pieces finish, but no further one starts.
+func recordAll(ctx context.Context, jobs []job, pending []piece) ([]string, error) {
+	idle := make(chan job, len(jobs))
+	for _, j := range jobs {
+		idle <- j
+	}
+	slots := semaphore.NewWeighted(int64(len(jobs)))
+	starting, stopStarting := context.WithCancel(ctx)
+	defer stopStarting()
+	failures, errs := make([]string, len(pending)), make([]error, len(pending))
+	var running sync.WaitGroup
+	for i, p := range pending {
+		needed := int64(1)
+		if p.isAlone {
+			needed = int64(len(jobs))
+		}
+		if slots.Acquire(starting, needed) != nil {
+			break // the cause is returned below
+		}
+		running.Go(func() {
+			defer slots.Release(needed)
+			j := jobs[0] // the prepared disks always meet the same checkout
+			if !p.isAlone {
+				j = <-idle
+				defer func() { idle <- j }()
+			}
+			if r, err := j.record(ctx, p); err != nil {
+				errs[i] = fmt.Errorf("cannot finish %s: %w", p.name, err)
+				stopStarting()
+			} else if r.State == failed {
+				failures[i] = p.name
+			}
+		})
+	}
+	running.Wait()
+	if err := errors.Join(errs...); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(failures, func(name string) bool { return name == "" }), context.Cause(ctx)
 }

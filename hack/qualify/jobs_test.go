@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -84,4 +85,77 @@ func TestBuildsAllToolsOnceAndFirst(t *testing.T) {
 	if images, runs := note(t, q, "images"), note(t, q, "runs"); images != "bookworm trixie" || runs != "" {
 		t.Errorf("built %q and ran %q", images, runs)
 	}
+}
+
+func TestEditsDuringARunDoNotReachItsPieces(t *testing.T) {
+	q := fake(t, "held-a", "passes")
+	q.pieces[1] = q.pieces[1].alone()
+	done := background(t.Context(), q)
+	awaitStart(t, q, "held-a")
+	write(t, filepath.Join(q.tree, "Makefile"), "")
+	release(t, q, "held-a")
+	must(t, <-done)
+}
+
+func TestStartUsesUncommittedChanges(t *testing.T) {
+	q := fake(t, "new-a", "new-b")
+	q.startOnly = true
+	write(t, filepath.Join(q.tree, "Makefile"), "vm-images new-a new-b: ; @echo '=== RUN   TestA/One'")
+	must(t, <-background(t.Context(), q))
+}
+
+func TestARunInACloneDoesNotDeleteIt(t *testing.T) {
+	q := fake(t, "passes")
+	must(t, q.qualify(t.Context(), nil))
+	q.tree = filepath.Join(q.dir, "job-1")
+	wantError(t, q.qualify(t.Context(), []string{"passes"}), "another checkout")
+	must(t, q.checkTree())
+}
+
+func TestARepeatedNameRunsOnce(t *testing.T) {
+	q := fake(t, "passes")
+	must(t, q.qualify(t.Context(), []string{"passes", "passes"}))
+	if runs := note(t, q, "runs"); runs != "passes" {
+		t.Errorf("ran %q", runs)
+	}
+}
+
+func TestNoPieceStartsInAChangedClone(t *testing.T) {
+	q := fake(t, "edits", "passes")
+	wantError(t, q.qualify(t.Context(), nil), "has changes")
+	if runs := note(t, q, "runs"); runs != "edits" {
+		t.Errorf("ran %q", runs)
+	}
+}
+
+func TestInterruptionBetweenPiecesIsAnError(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, err := recordAll(ctx, make([]job, 1), make([]piece, 1))
+	wantError(t, err, "canceled")
+}
+
+func TestKeepsTheLogsOfAFailedCluster(t *testing.T) {
+	q := fake(t, "cluster", "fails")
+	commit(t, &q, ".gitignore", "build")
+	for range 2 {
+		wantError(t, q.qualify(t.Context(), nil), "failed: cluster fails")
+		if own, other := note(t, q, "results/cluster.logs/etcd"), note(t, q, "results/fails.logs/etcd"); own != "broken" || other != "" {
+			t.Errorf("the cluster has the log %q, and the next piece %q", own, other)
+		}
+	}
+}
+
+func TestRemovesTheGuestsAndDisksOfAKilledRun(t *testing.T) {
+	q := fake(t, "passes")
+	disk := filepath.Join(q.tempDir(), "2/disk")
+	write(t, disk, "")
+	write(t, filepath.Join(q.dir, "guest"), "")
+	guest := exec.CommandContext(t.Context(), "bash", "testdata/guest")
+	guest.Env = append(q.environment(), "GOTMPDIR="+filepath.Dir(disk))
+	must(t, guest.Start())
+	t.Cleanup(func() { guest.Wait() })
+	poll.Until(t, "the guest", func() bool { return note(t, q, "guest") != "" })
+	must(t, q.qualify(t.Context(), nil))
+	wantNoGuest(t, q)
 }

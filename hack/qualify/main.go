@@ -23,7 +23,7 @@ var (
 	tableOnly = flag.Bool("table", false, "print the table, and run nothing")
 	namesOnly = flag.Bool("names", false, "print the pieces' names as JSON, and run nothing")
 	limit     = flag.Duration("limit", pieceLimit, "the time after which a piece fails")
-	jobs      = flag.Int("jobs", min(2, runtime.NumCPU()), "the number of pieces that run at once")
+	jobCount  = flag.Int("jobs", min(2, runtime.NumCPU()), "the number of pieces that run at once")
 )
 
 func main() {
@@ -38,14 +38,14 @@ func run(names []string) error {
 	if *limit <= 0 {
 		return errors.New("the limit must be above zero, such as 90m")
 	}
-	if *jobs < 1 {
+	if *jobCount < 1 {
 		return errors.New("the number of jobs must be at least 1")
 	}
 	cache, err := cacheDir()
 	if err != nil {
 		return err
 	}
-	q := qualifier{pieces: pieces, limit: *limit, jobs: *jobs, tree: ".", dir: filepath.Join(cache, "qualify"), out: log.New(os.Stdout, "", 0), startOnly: *startOnly}
+	q := qualifier{pieces: pieces, limit: *limit, jobs: *jobCount, tree: ".", dir: filepath.Join(cache, "qualify"), out: log.New(os.Stdout, "", 0), startOnly: *startOnly}
 	if *coreOnly {
 		q.pieces = corePieces()
 	}
@@ -58,7 +58,11 @@ func run(names []string) error {
 	if *tableOnly {
 		return q.table()
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // a handler would undo nohup
+		signals = append(signals, syscall.SIGHUP)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), signals...)
 	defer stop()
 	return q.qualify(ctx, names)
 }

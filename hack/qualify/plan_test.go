@@ -189,6 +189,7 @@ func TestChangesOfThisCheckoutRepeatTheRightPieces(t *testing.T) {
 		"test/k8s/rebind.sh":                  {"k8s", "k8s-rebind", "k8s-local"},
 		"pkg/backup/restore/restore.go":       all,
 		"deploy/helm/tarn/values.yaml":        all,
+		"hack/compare/tools":                  all, // hack/k8s/run calls it
 		"hack/vm/packages":                    all,
 		"test/lab/vm/vmctl/guest.go":          all,
 	} {

@@ -22,23 +22,20 @@ import (
 // grace is the time that a process has to exit after a signal.
 const grace = 30 * time.Second
 
-// buildTools builds the images and programs of all pieces beforehand, because a compiler would starve running guests.
-func (q qualifier) buildTools(ctx context.Context, pending []piece) error {
-	if len(pending) == 0 {
-		return nil
-	}
+// buildTools builds the images and Kubernetes for all pieces beforehand, because those long builds would starve running guests.
+func (j job) buildTools(ctx context.Context, pending []piece) error {
 	var tools, images []string
 	for _, p := range pending {
 		tools, images = append(tools, p.tools...), append(images, p.images...)
 	}
-	log, err := os.Create(filepath.Join(q.resultsDir(), "tools.log"))
+	log, err := os.Create(filepath.Join(j.resultsDir(), "tools.log"))
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	q.out.Printf("building the tools that are missing, see %s", log.Name())
+	j.out.Printf("building the tools that are missing, see %s", log.Name())
 	args := append(unique(tools), "IMAGES="+strings.Join(unique(images), " "))
-	if err := q.runMake(ctx, toolsLimit, args, log, func() bool { return false }); err != nil {
+	if err := j.runMake(ctx, toolsLimit, args, log, func() bool { return false }); err != nil {
 		return fmt.Errorf("cannot build the tools, see %s: %w", log.Name(), cmp.Or(context.Cause(ctx), err))
 	}
 	return nil
@@ -55,18 +52,18 @@ func unique(words []string) (kept []string) {
 }
 
 // play runs a piece, and returns the duration of its target and the fingerprint of the inputs at its start.
-func (q qualifier) play(ctx context.Context, p piece, log *os.File) (time.Duration, string, error) {
-	fingerprint, err := q.fingerprint(p)
+func (j job) play(ctx context.Context, p piece, log *os.File) (time.Duration, string, error) {
+	fingerprint, err := j.fingerprint(p)
 	if err != nil {
 		return 0, fingerprint, err
 	}
 	proofs := p.proofs
-	if q.startOnly {
+	if j.startOnly {
 		proofs = []string{p.started}
 	}
 	began := time.Now()
 	target := append(slices.Clone(p.target), "TARN_IMAGE="+p.images[0])
-	err = q.runMake(ctx, q.limit, target, log, func() bool { return q.startOnly && checkLog(log, proofs) == nil })
+	err = j.runMake(ctx, j.limit, target, log, func() bool { return j.startOnly && checkLog(log, proofs) == nil })
 	if err == nil {
 		err = checkLog(log, proofs)
 	}
@@ -87,19 +84,18 @@ func checkLog(log *os.File, proofs []string) error {
 }
 
 // runMake runs make until it exits or isEnough returns true. It then ends all processes of that make, and removes the guests' disks.
-func (q qualifier) runMake(ctx context.Context, limit time.Duration, args []string, log *os.File, isEnough func() bool) (err error) {
-	temp, err := os.MkdirTemp("", "q") // short, because it will hold Unix sockets
-	if err != nil {
+func (j job) runMake(ctx context.Context, limit time.Duration, args []string, log *os.File, isEnough func() bool) (err error) {
+	if err := os.Mkdir(j.temp, 0o700); err != nil {
 		return err
 	}
 	// This variable separates the guests of concurrent pieces, which can have equal names. It also marks their processes.
-	guests := "TARN_VM_STATE=" + filepath.Join(temp, "vm")
-	defer func() { err = errors.Join(err, endMarked(guests), os.RemoveAll(temp)) }()
+	guests := "TARN_VM_STATE=" + filepath.Join(j.temp, "vm")
+	defer func() { err = errors.Join(err, endMarked(guests), os.RemoveAll(j.temp)) }()
 	cmd := exec.Command("make", args...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = q.tree, log, log
-	cmd.Env = append(q.environment(), guests, "GOTMPDIR="+temp) // for testing.T.TempDir; TMPDIR would break the chroots of hack/vm
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}       // Ctrl-C must not look like a failure of the piece
-	fmt.Fprintln(log, "qualify: make -C", q.tree, strings.Join(args, " "))
+	cmd.Dir, cmd.Stdout, cmd.Stderr = j.tree, log, log
+	cmd.Env = append(j.environment(), guests, "GOTMPDIR="+j.temp) // for testing.T.TempDir; TMPDIR would break the chroots of hack/vm
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}         // Ctrl-C must not look like a failure of the piece
+	fmt.Fprintln(log, "qualify: make -C", j.tree, strings.Join(args, " "))
 	if err := cmd.Start(); err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ type qualifier struct {
 	jobs         int
 	tree, commit string
 	checkout     *inputs.Checkout
-	// dir holds the prepared disks, the clones of further jobs, and the last result of each piece.
+	// dir holds the prepared disks, the clones of the jobs, and the last result of each piece.
 	dir       string
 	out       *log.Logger
 	startOnly bool
@@ -50,17 +50,32 @@ func (q qualifier) qualify(ctx context.Context, names []string) (err error) {
 		return err
 	}
 	defer lock.Close()
-	// A killed run leaves its guests behind.
-	if err := endMarked(q.mark()); err != nil {
+	// A killed run leaves its guests and their disks behind.
+	if err := errors.Join(endMarked(q.mark()), os.RemoveAll(q.tempDir())); err != nil {
 		return err
 	}
 	if !q.startOnly {
 		defer func() { err = errors.Join(err, q.table()) }()
 	}
-	if err := q.buildTools(ctx, pending); err != nil {
+	if len(pending) == 0 {
+		return nil
+	}
+	return q.runPieces(ctx, pending)
+}
+
+func (q qualifier) runPieces(ctx context.Context, pending []piece) (err error) {
+	if err := os.Mkdir(q.tempDir(), 0o700); err != nil {
 		return err
 	}
-	failures, err := q.recordAll(ctx, pending)
+	defer func() { err = errors.Join(err, os.RemoveAll(q.tempDir())) }()
+	jobs, err := q.newJobs()
+	if err != nil {
+		return err
+	}
+	if err := jobs[0].buildTools(ctx, pending); err != nil {
+		return err
+	}
+	failures, err := recordAll(ctx, jobs, pending)
 	if err != nil {
 		return err
 	}
@@ -73,7 +88,7 @@ func (q qualifier) qualify(ctx context.Context, names []string) (err error) {
 // pending puts failed pieces last, so that repeated short runs reach every piece.
 func (q qualifier) pending(names []string) ([]piece, error) {
 	var first, last []piece
-	for _, name := range names {
+	for _, name := range unique(names) {
 		i := slices.IndexFunc(q.pieces, func(p piece) bool { return p.name == name })
 		if i < 0 {
 			return nil, fmt.Errorf("the piece %q is unknown: `make qualify-table` lists the names", name)
@@ -97,30 +112,41 @@ func (q qualifier) pending(names []string) ([]piece, error) {
 }
 
 // record runs a piece and stores its result. An error means that there is no result.
-func (q qualifier) record(ctx context.Context, p piece) (result, error) {
+func (j job) record(ctx context.Context, p piece) (result, error) {
 	r, suffix := result{State: passed}, ".log"
-	if q.startOnly {
+	if j.startOnly {
 		r.State, suffix = started, ".start.log"
-	} else if err := os.RemoveAll(q.file(p, ".json")); err != nil { // an earlier pass must not outlast its log
+	} else if err := os.RemoveAll(j.file(p, ".json")); err != nil { // an earlier pass must not outlast its log
 		return r, err
 	}
-	output, err := os.Create(q.file(p, suffix))
+	output, err := os.Create(j.file(p, suffix))
 	if err != nil {
 		return r, err
 	}
 	defer output.Close()
-	q.out.Printf("%s: running, see %s", p.name, output.Name())
-	if r.Took, r.Fingerprint, err = q.play(ctx, p, output); err != nil {
+	j.out.Printf("%s: running, see %s", p.name, output.Name())
+	if r.Took, r.Fingerprint, err = j.play(ctx, p, output); err != nil {
 		r.State, r.Reason = failed, strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
-	if err := errors.Join(context.Cause(ctx), q.checkTree()); err != nil {
+	if err := errors.Join(context.Cause(ctx), j.checkTree()); err != nil {
 		return r, err
 	}
-	q.out.Printf("%s: %s after %s %s", p.name, r.State, r.Took.Round(time.Second), r.Reason)
-	if q.startOnly {
+	j.out.Printf("%s: %s after %s %s", p.name, r.State, r.Took.Round(time.Second), r.Reason)
+	if j.startOnly {
 		return r, nil
 	}
-	return r, q.store(p, r)
+	return r, errors.Join(j.store(p, r), j.keepClusterLogs(p))
+}
+
+// keepClusterLogs moves the logs of test/k8s beside the piece's result, because the next cluster would remove them.
+func (j job) keepClusterLogs(p piece) error {
+	if err := os.RemoveAll(j.file(p, ".logs")); err != nil {
+		return err
+	}
+	if err := os.Rename(filepath.Join(j.tree, "build/k8s/run/logs"), j.file(p, ".logs")); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
 }
 
 // checkTree returns an error if a result would not describe the commit.
@@ -134,9 +160,9 @@ func (q qualifier) checkTree() error {
 	case err != nil:
 		return err
 	case head != q.commit:
-		return errors.New("the checkout is at another commit now: qualify in a separate clone")
+		return fmt.Errorf("the checkout %q is at another commit now: start the run again", q.tree)
 	case changes != "":
-		return fmt.Errorf("the checkout has changes: commit or remove them\n%s", changes)
+		return fmt.Errorf("the checkout %q has changes: commit or remove them\n%s", q.tree, changes)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func must(t *testing.T, err error) {
 
 // fake returns a qualifier for a new repository with testdata/Makefile. Each target is a piece.
 func fake(t *testing.T, targets ...string) qualifier {
-	q := qualifier{limit: poll.DefaultLimit, tree: t.TempDir(), dir: filepath.Join(t.TempDir(), "qualify"), out: log.New(new(strings.Builder), "", 0)}
+	q := qualifier{limit: poll.DefaultLimit, jobs: 1, tree: t.TempDir(), dir: filepath.Join(t.TempDir(), "qualify"), out: log.New(new(strings.Builder), "", 0)}
 	for _, target := range targets {
 		q.pieces = append(q.pieces, goTests(target, 1, target, "TestA/One"))
 	}
@@ -103,7 +103,7 @@ func TestTableShowsTheTimeLeft(t *testing.T) {
 	q.pieces = q.pieces[:1]
 	must(t, q.table())
 	out := q.out.Writer().(*strings.Builder).String()
-	if want := "The rest is planned for 1h05m, not counting 1 without a measured duration."; !strings.Contains(out, want) || strings.Count(out, "The rest") != 1 {
+	if want := "The rest is planned for 1h05m with one job, not counting 1 without a measured duration."; !strings.Contains(out, want) || strings.Count(out, "The rest") != 1 {
 		t.Errorf("want %q only in the first table:\n%s", want, out)
 	}
 }
@@ -203,7 +203,12 @@ func TestIgnoresTheCallersSettings(t *testing.T) {
 	t.Setenv("GOFLAGS", "-short")
 	t.Setenv("TARN_REQUIRE_KVM", "1") // the one exception
 	t.Setenv("MAKEFLAGS", "-- SCENARIOS=One")
-	must(t, fake(t, "settings").qualify(t.Context(), nil))
+	for name := range strings.FieldsSeq("TARN_IMAGE GOEXPERIMENT PACKAGE SCENARIOS DISKS HOSTS VM_FLAGS VERSION RELEASE_FLAGS") {
+		t.Setenv(name, "from-the-caller")
+	}
+	q := fake(t, "settings")
+	q.pieces[0] = q.pieces[0].on("trixie")
+	must(t, q.qualify(t.Context(), nil))
 }
 
 func TestLimitFailsAPiece(t *testing.T) {

@@ -153,7 +153,7 @@ func timeLeft(open []piece) string {
 			unknown++
 		}
 	}
-	text := fmt.Sprintf(" The rest is planned for %dh%02dm", minutes/60, minutes%60)
+	text := fmt.Sprintf(" The rest is planned for %dh%02dm with one job", minutes/60, minutes%60)
 	if unknown > 0 {
 		text += fmt.Sprintf(", not counting %d without a measured duration", unknown)
 	}

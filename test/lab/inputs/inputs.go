@@ -21,7 +21,7 @@ import (
 // programs are built or run by nearly every long test, which does not import them.
 var programs = []string{"cmd", "hack/csi-call", "hack/nfs-read", "hack/release", "test/lab/burst", "test/lab/writer", "test/lab/vm"}
 
-var unrelated = []string{".ci", ".github", ".golangci.yml", ".shellcheckrc", "hack/compare"}
+var unrelated = []string{".ci", ".github", ".golangci.yml", ".shellcheckrc", "hack/compare/run", "hack/compare/in-guest"}
 
 // Hash returns a hash of the names, modes and contents of Files.
 func (c *Checkout) Hash(tested ...string) (string, error) {
