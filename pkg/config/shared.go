@@ -78,7 +78,7 @@ func prune(n *yaml.Node) bool {
 	return len(n.Content) == 0
 }
 
-// ParseShared is the reverse of SharedText. The result is not completed.
+// ParseShared is the reverse of SharedText. The result lacks the settings that are derived from others, and is not validated.
 func ParseShared(text string) (Config, error) {
 	c := Default()
 	err := c.parse("the shared settings", text)

@@ -124,7 +124,7 @@ func leftBehind(tree manifest.Tree) (list []string) {
 
 var volumeIDPattern = regexp.MustCompile(`[a-z0-9_-]+/[A-Za-z0-9_.-]+`)
 
-// withClaims adds the claim to each volume ID in a text. Nodes know only the IDs.
+// withClaims adds the claim to each volume ID in a text. The messages of nodes contain only the IDs.
 func withClaims(text string, volumes []*record.Volume) string {
 	return volumeIDPattern.ReplaceAllStringFunc(text, func(id string) string {
 		for _, r := range volumes {

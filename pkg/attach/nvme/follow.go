@@ -42,7 +42,7 @@ func (f *Follower) Follow(pool string, portals []netip.AddrPort) error {
 // Run connects the staged targets after each Follow, until ctx ends.
 func (f *Follower) Run(ctx context.Context, log logrus.FieldLogger, staged func() ([]attach.Target, error)) {
 	for ctx.Err() == nil {
-		round, cancel := context.WithCancel(ctx)
+		attempt, cancel := context.WithCancel(ctx)
 		var work sync.WaitGroup
 		targets, err := staged()
 		if err != nil {
@@ -50,7 +50,7 @@ func (f *Follower) Run(ctx context.Context, log logrus.FieldLogger, staged func(
 		}
 		for _, t := range targets {
 			if t.Pool != "" {
-				work.Go(func() { f.resume(round, log, t) })
+				work.Go(func() { f.resume(attempt, log, t) })
 			}
 		}
 		select {

@@ -97,7 +97,7 @@ func (v View) Choose(sel Selection, rivals []Series, at time.Time) (Series, erro
 		return nil, ambiguousError(rivals[0], last)
 	}
 	for _, s := range rivals {
-		// Without clusters and names, nothing tells another installation from another host of this one.
+		// Without clusters and names, nothing distinguishes another installation from another host of this one.
 		mayBeNeighbor := v.origins[s[0].UUID].isAnonymous() && !v.reader.hasCluster()
 		switch {
 		case len(last) == 0 || s[0].UUID != last[0].UUID || len(s.Until(at).Undamaged()) == 0:

@@ -24,7 +24,7 @@ func (r Reader) hasCluster() bool {
 	return slices.ContainsFunc(r.Clusters, func(id string) bool { return id != "" })
 }
 
-// View tells a reader's backups from those of other installations.
+// View distinguishes a reader's backups from those of other installations.
 type View struct {
 	*Catalog
 	reader Reader

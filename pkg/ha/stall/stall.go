@@ -1,4 +1,4 @@
-// Package stall tells a hung pool from one that is only slow. It changes nothing in the pool, so it also
+// Package stall distinguishes a hung pool from one that is only slow. It changes nothing in the pool, so it also
 // works if the pool is full.
 package stall
 

@@ -38,7 +38,7 @@ func (v visit) problem() error {
 	return v.conflict
 }
 
-// findConflicts returns an error if a host knows of a later CA, or of a removal that this state lacks.
+// findConflicts returns an error if a host reports a later CA, or a removal that this state lacks.
 // The holder cannot adopt such records, because another CA has signed them.
 func (s *state) findConflicts(v visit) (replaced error) {
 	if slices.ContainsFunc(v.Successors, func(ca string) bool { return !slices.Contains(s.Overruled, ca) }) {

@@ -161,7 +161,7 @@ func (s *state) history() (list []machines.Record) {
 }
 
 // become switches to the state of another CA, and carries over the settings and the removals.
-// isSuccessor means that the other CA has replaced this one before, so it can know of later changes.
+// isSuccessor means that the other CA is the newer one. If it has admitted a removed machine again, that removal is dropped.
 func (s *state) become(next *state, isSuccessor bool) error {
 	for _, r := range s.Roster {
 		isCarried := r.Settings != ""

@@ -1,5 +1,5 @@
-// Package source is the storage host's part of a rebind. It adds the standbys and the backups to what package
-// reassign knows about the pools.
+// Package source is the storage host's part of a rebind. It adds the standbys and the backups to the volumes
+// that package reassign finds in the pools.
 package source
 
 import (

@@ -68,7 +68,7 @@ type Snapshot struct {
 	WrittenBytes int64 `json:"writtenBytes,omitempty"`
 	// DataBytes is the size of a full stream.
 	DataBytes int64 `json:"dataBytes,omitempty"`
-	// IsRequired is true for a snapshot that the orchestrator knows.
+	// IsRequired is true for a snapshot that the orchestrator refers to, such as that of a VolumeSnapshot.
 	IsRequired bool `json:"required,omitempty"`
 	IsOrigin   bool `json:"origin,omitempty"`
 	// IsScheduled is true for a scheduled snapshot. A copy that lacks an older one is not sent again for it.

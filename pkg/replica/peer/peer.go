@@ -1,4 +1,4 @@
-// Package peer carries calls between storage hosts, over HTTP/2 with mutual TLS. It knows nothing about pools.
+// Package peer carries calls between storage hosts, over HTTP/2 with mutual TLS. It has no code for pools.
 //
 // A request is a JSON value, which any amount of data can follow. The response is one JSON value.
 package peer
