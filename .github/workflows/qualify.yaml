@@ -54,6 +54,8 @@ jobs:
           # The tests of upgrades build the released commits.
           fetch-depth: 0
           persist-credentials: false
+      # A local clone does not apply the variables above to its source.
+      - run: git config --global --add safe.directory '*'
       - run: make qualify
         env:
           PIECES: ${{ matrix.piece }}

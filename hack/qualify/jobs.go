@@ -40,6 +40,9 @@ func (q qualifier) newJobs() (jobs []job, _ error) {
 		if err := q.cloneTo(j.tree); err != nil {
 			return nil, err
 		}
+		if err := j.readTree(); err != nil { // `git status` can miss an edit, so hash the files that run
+			return nil, err
+		}
 		jobs = append(jobs, j)
 	}
 	return jobs, nil
@@ -86,7 +89,7 @@ func recordAll(ctx context.Context, jobs []job, pending []piece) ([]string, erro
 		}
 		running.Go(func() {
 			defer slots.Release(needed)
-			j := jobs[0] // the prepared disks always meet the same checkout
+			j := jobs[0] // all jobs are idle for a piece that runs alone
 			if !p.isAlone {
 				j = <-idle
 				defer func() { idle <- j }()

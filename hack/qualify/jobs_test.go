@@ -159,3 +159,14 @@ func TestRemovesTheGuestsAndDisksOfAKilledRun(t *testing.T) {
 	must(t, q.qualify(t.Context(), nil))
 	wantNoGuest(t, q)
 }
+
+func TestAPassDoesNotCountForAnEditThatGitHides(t *testing.T) {
+	q := fake(t, "passes")
+	commit(t, &q, "cmd/tarn/main.go", "package main")
+	_, err := git(q.tree, "update-index", "--assume-unchanged", "cmd/tarn/main.go")
+	must(t, err)
+	write(t, filepath.Join(q.tree, "cmd/tarn/main.go"), "package main // untested")
+	must(t, q.readTree())
+	wantError(t, q.qualify(t.Context(), nil), "outdated")
+	wantResult(t, q, outdated, "")
+}

@@ -41,6 +41,10 @@ func run(names []string) error {
 	if *jobCount < 1 {
 		return errors.New("the number of jobs must be at least 1")
 	}
+	// Hooks and `git rebase --exec` set these, which would point git in the jobs' clones at the user's repository.
+	if err := errors.Join(os.Unsetenv("GIT_DIR"), os.Unsetenv("GIT_WORK_TREE"), os.Unsetenv("GIT_INDEX_FILE")); err != nil {
+		return err
+	}
 	cache, err := cacheDir()
 	if err != nil {
 		return err

@@ -60,7 +60,26 @@ func (q qualifier) qualify(ctx context.Context, names []string) (err error) {
 	if len(pending) == 0 {
 		return nil
 	}
-	return q.runPieces(ctx, pending)
+	if err := q.runPieces(ctx, pending); err != nil || q.startOnly {
+		return err
+	}
+	return q.checkPassed(names)
+}
+
+// checkPassed returns an error unless the named pieces, or else all, have a pass that still holds.
+// A pass can be outdated at once, such as after a new build of an image during the run.
+func (q qualifier) checkPassed(names []string) error {
+	for _, p := range q.pieces {
+		if len(names) > 0 && !slices.Contains(names, p.name) {
+			continue
+		}
+		if r, err := q.load(p); err != nil {
+			return err
+		} else if r.State != passed {
+			return fmt.Errorf("%s is %s, because its inputs differ from those that it ran with: run it again", p.name, r.State)
+		}
+	}
+	return nil
 }
 
 func (q qualifier) runPieces(ctx context.Context, pending []piece) (err error) {
@@ -128,18 +147,21 @@ func (j job) record(ctx context.Context, p piece) (result, error) {
 	if r.Took, r.Fingerprint, err = j.play(ctx, p, output); err != nil {
 		r.State, r.Reason = failed, strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
-	if err := errors.Join(context.Cause(ctx), j.checkTree()); err != nil {
+	if err := errors.Join(context.Cause(ctx), j.checkTree(), j.keepClusterLogs(p)); err != nil {
 		return r, err
 	}
 	j.out.Printf("%s: %s after %s %s", p.name, r.State, r.Took.Round(time.Second), r.Reason)
 	if j.startOnly {
 		return r, nil
 	}
-	return r, errors.Join(j.store(p, r), j.keepClusterLogs(p))
+	return r, j.store(p, r)
 }
 
 // keepClusterLogs moves the logs of test/k8s beside the piece's result, because the next cluster would remove them.
 func (j job) keepClusterLogs(p piece) error {
+	if j.startOnly {
+		return nil // the checkout is the user's
+	}
 	if err := os.RemoveAll(j.file(p, ".logs")); err != nil {
 		return err
 	}

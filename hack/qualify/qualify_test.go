@@ -181,7 +181,7 @@ func TestAnUnfinishedRunDiscardsTheEarlierPass(t *testing.T) {
 
 func TestAPassDoesNotCountForAnImageBuiltMeanwhile(t *testing.T) {
 	q := fake(t, "rebuilds")
-	must(t, q.qualify(t.Context(), nil))
+	wantError(t, q.qualify(t.Context(), nil), "outdated")
 	wantResult(t, q, outdated, "")
 }
 
