@@ -40,7 +40,7 @@ func (q qualifier) newJobs() (jobs []job, _ error) {
 		if err := q.cloneTo(j.tree); err != nil {
 			return nil, err
 		}
-		if err := j.readTree(); err != nil { // `git status` can miss an edit, so hash the files that run
+		if err := j.readTree(); err != nil { // a result gets the hash of the files that have run
 			return nil, err
 		}
 		jobs = append(jobs, j)
@@ -50,12 +50,16 @@ func (q qualifier) newJobs() (jobs []job, _ error) {
 
 // cloneTo replaces dir with a checkout of the commit.
 func (q qualifier) cloneTo(dir string) error {
-	source, err := os.Stat(q.tree)
+	repository, err := git(q.tree, "rev-parse", "--path-format=absolute", "--git-common-dir")
 	if err != nil {
 		return err
 	}
-	if old, err := os.Stat(dir); err == nil && os.SameFile(source, old) {
-		return fmt.Errorf("each run replaces %s: move your changes to another checkout, and qualify there", dir)
+	source, err := os.Stat(repository)
+	if err != nil {
+		return err
+	}
+	if old, err := os.Stat(filepath.Join(dir, ".git")); err == nil && os.SameFile(source, old) {
+		return fmt.Errorf("each run replaces %s: fetch your changes into another clone, and qualify there", dir)
 	}
 	if err := os.RemoveAll(dir); err != nil {
 		return err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -97,19 +98,27 @@ func TestEditsDuringARunDoNotReachItsPieces(t *testing.T) {
 	must(t, <-done)
 }
 
-func TestStartUsesUncommittedChanges(t *testing.T) {
+func TestStartUsesUncommittedChangesAndKeepsTheLogs(t *testing.T) {
 	q := fake(t, "new-a", "new-b")
 	q.startOnly = true
 	write(t, filepath.Join(q.tree, "Makefile"), "vm-images new-a new-b: ; @echo '=== RUN   TestA/One'")
+	write(t, filepath.Join(q.dir, "results/new-a.logs/etcd"), "broken")
 	must(t, <-background(t.Context(), q))
+	if note(t, q, "results/new-a.logs/etcd") == "" {
+		t.Error("the log of an earlier failure is gone")
+	}
 }
 
 func TestARunInACloneDoesNotDeleteIt(t *testing.T) {
 	q := fake(t, "passes")
 	must(t, q.qualify(t.Context(), nil))
-	q.tree = filepath.Join(q.dir, "job-1")
-	wantError(t, q.qualify(t.Context(), []string{"passes"}), "another checkout")
-	must(t, q.checkTree())
+	clone, worktree := filepath.Join(q.dir, "job-1"), t.TempDir()
+	_, err := git(clone, "worktree", "add", "--detach", worktree)
+	must(t, err)
+	for _, q.tree = range []string{clone, worktree} {
+		wantError(t, q.qualify(t.Context(), []string{"passes"}), "another clone")
+		must(t, q.checkTree())
+	}
 }
 
 func TestARepeatedNameRunsOnce(t *testing.T) {
@@ -160,13 +169,45 @@ func TestRemovesTheGuestsAndDisksOfAKilledRun(t *testing.T) {
 	wantNoGuest(t, q)
 }
 
-func TestAPassDoesNotCountForAnEditThatGitHides(t *testing.T) {
-	q := fake(t, "passes")
-	commit(t, &q, "cmd/tarn/main.go", "package main")
-	_, err := git(q.tree, "update-index", "--assume-unchanged", "cmd/tarn/main.go")
+func TestAnOldPassDoesNotCountForACommitThatTheCheckoutHides(t *testing.T) {
+	for _, flag := range []string{"--assume-unchanged", "--skip-worktree"} {
+		q := fake(t, "passes")
+		commit(t, &q, "cmd/tarn/main.go", "package main")
+		must(t, q.qualify(t.Context(), nil))
+		commit(t, &q, "cmd/tarn/main.go", "package main // untested")
+		_, err := git(q.tree, "update-index", flag, "cmd/tarn/main.go")
+		write(t, filepath.Join(q.tree, "cmd/tarn/main.go"), "package main")
+		must(t, errors.Join(err, q.readTree()))
+		wantError(t, q.qualify(t.Context(), nil), "cmd/tarn/main.go")
+	}
+}
+
+func TestAPassDoesNotCountForARootReplacedMeanwhile(t *testing.T) {
+	q := fake(t, "held-a")
+	q.dir = filepath.Join(t.TempDir(), "cache[1]/qualify") // not a pattern
+	root := filepath.Join(q.dir, "../vm-bookworm-0123/systemd-0123.ext4")
+	write(t, root, "")
+	done := background(t.Context(), q)
+	awaitStart(t, q, "held-a")
+	write(t, root, "new")
+	release(t, q, "held-a")
+	wantError(t, <-done, "outdated")
+}
+
+func TestACommitAtTheStartDoesNotReachTheClones(t *testing.T) {
+	q := fake(t)
+	later := q
+	commit(t, &later, "README.md", "new")
+	jobs, err := q.newJobs()
 	must(t, err)
-	write(t, filepath.Join(q.tree, "cmd/tarn/main.go"), "package main // untested")
-	must(t, q.readTree())
-	wantError(t, q.qualify(t.Context(), nil), "outdated")
-	wantResult(t, q, outdated, "")
+	if jobs[0].commit != q.commit {
+		t.Errorf("the clone is at %s, want %s", jobs[0].commit, q.commit)
+	}
+}
+
+func TestGitIgnoresTheRepositoryOfAHook(t *testing.T) {
+	q := fake(t, "passes")
+	t.Setenv("GIT_DIR", filepath.Join(q.tree, ".git"))
+	must(t, unsetRepository())
+	must(t, q.qualify(t.Context(), nil))
 }

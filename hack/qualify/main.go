@@ -41,8 +41,7 @@ func run(names []string) error {
 	if *jobCount < 1 {
 		return errors.New("the number of jobs must be at least 1")
 	}
-	// Hooks and `git rebase --exec` set these, which would point git in the jobs' clones at the user's repository.
-	if err := errors.Join(os.Unsetenv("GIT_DIR"), os.Unsetenv("GIT_WORK_TREE"), os.Unsetenv("GIT_INDEX_FILE")); err != nil {
+	if err := unsetRepository(); err != nil {
 		return err
 	}
 	cache, err := cacheDir()
@@ -78,6 +77,12 @@ func cacheDir() (string, error) {
 	}
 	dir, err := os.UserCacheDir()
 	return filepath.Join(dir, "tarn"), err
+}
+
+// unsetRepository removes the variables that hooks and `git rebase --exec` set. They would point git in the jobs'
+// clones at the user's repository.
+func unsetRepository() error {
+	return errors.Join(os.Unsetenv("GIT_DIR"), os.Unsetenv("GIT_WORK_TREE"), os.Unsetenv("GIT_INDEX_FILE"))
 }
 
 func git(tree string, args ...string) (string, error) {

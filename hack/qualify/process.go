@@ -121,11 +121,12 @@ func (j job) runMake(ctx context.Context, limit time.Duration, args []string, lo
 }
 
 // setting matches the variables with which a caller could change what a piece tests.
-var setting = regexp.MustCompile(`^(TARN_\w+|(GNU)?MAKE\w+|MFLAGS|GOEXPERIMENT|PACKAGE|SCENARIOS|DISKS|HOSTS|VM_FLAGS|VERSION|RELEASE_FLAGS)=`)
+var setting = regexp.MustCompile(`^(TARN_\w+|(GNU)?MAKE\w+|MFLAGS|GOEXPERIMENT|GOAMD64|PACKAGE|SCENARIOS|DISKS|HOSTS|VM_FLAGS|VERSION|RELEASE_FLAGS)=`)
 
 func (q qualifier) environment() []string {
 	return append(slices.DeleteFunc(os.Environ(), setting.MatchString), q.mark(), "TARN_REQUIRE_KVM="+os.Getenv("TARN_REQUIRE_KVM"),
 		"GOFLAGS=-vet=off", // replaces flags such as -short, also those from `go env -w`
+		"GOWORK=off",       // a workspace could replace modules with code from outside the commit
 		"TARN_CACHE="+filepath.Dir(q.dir), "TARN_PREPARED="+q.dir, fmt.Sprint("TARN_SEED=", crc32.ChecksumIEEE([]byte(q.commit))))
 }
 

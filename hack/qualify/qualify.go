@@ -7,6 +7,7 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -38,10 +39,6 @@ func (q *qualifier) readTree() (err error) {
 
 // qualify runs the named pieces, or else those that have not passed. It continues after a failed piece.
 func (q qualifier) qualify(ctx context.Context, names []string) (err error) {
-	pending, err := q.pending(names)
-	if err != nil {
-		return err
-	}
 	if err := q.checkTree(); err != nil {
 		return err
 	}
@@ -50,6 +47,10 @@ func (q qualifier) qualify(ctx context.Context, names []string) (err error) {
 		return err
 	}
 	defer lock.Close()
+	pending, err := q.pending(names)
+	if err != nil {
+		return err
+	}
 	// A killed run leaves its guests and their disks behind.
 	if err := errors.Join(endMarked(q.mark()), os.RemoveAll(q.tempDir())); err != nil {
 		return err
@@ -143,6 +144,9 @@ func (j job) record(ctx context.Context, p piece) (result, error) {
 		return r, err
 	}
 	defer output.Close()
+	if r.Roots, err = j.disks(p, systemdRoots); err != nil {
+		return r, err
+	}
 	j.out.Printf("%s: running, see %s", p.name, output.Name())
 	if r.Took, r.Fingerprint, err = j.play(ctx, p, output); err != nil {
 		r.State, r.Reason = failed, strings.ReplaceAll(err.Error(), "\n", "; ")
@@ -171,6 +175,9 @@ func (j job) keepClusterLogs(p piece) error {
 	return nil
 }
 
+// hiddenFile matches a file that is skipped or assumed to be unchanged. See -v in git-ls-files(1).
+var hiddenFile = regexp.MustCompile(`(?m)^[Sa-z] (.*)`)
+
 // checkTree returns an error if a result would not describe the commit.
 func (q qualifier) checkTree() error {
 	if q.startOnly {
@@ -178,11 +185,14 @@ func (q qualifier) checkTree() error {
 	}
 	head, headErr := git(q.tree, "rev-parse", "HEAD")
 	changes, err := git(q.tree, "status", "--porcelain", "--untracked-files=normal")
-	switch err = errors.Join(err, headErr); {
+	files, filesErr := git(q.tree, "ls-files", "-v")
+	switch err = errors.Join(err, headErr, filesErr); {
 	case err != nil:
 		return err
 	case head != q.commit:
 		return fmt.Errorf("the checkout %q is at another commit now: start the run again", q.tree)
+	case hiddenFile.MatchString(files):
+		return fmt.Errorf("git ignores changes of %s in this checkout: qualify in a full clone", hiddenFile.FindStringSubmatch(files)[1])
 	case changes != "":
 		return fmt.Errorf("the checkout %q has changes: commit or remove them\n%s", q.tree, changes)
 	}

@@ -203,7 +203,7 @@ func TestIgnoresTheCallersSettings(t *testing.T) {
 	t.Setenv("GOFLAGS", "-short")
 	t.Setenv("TARN_REQUIRE_KVM", "1") // the one exception
 	t.Setenv("MAKEFLAGS", "-- SCENARIOS=One")
-	for name := range strings.FieldsSeq("TARN_IMAGE GOEXPERIMENT PACKAGE SCENARIOS DISKS HOSTS VM_FLAGS VERSION RELEASE_FLAGS") {
+	for name := range strings.FieldsSeq("TARN_IMAGE GOEXPERIMENT GOAMD64 GOWORK PACKAGE SCENARIOS DISKS HOSTS VM_FLAGS VERSION RELEASE_FLAGS") {
 		t.Setenv(name, "from-the-caller")
 	}
 	q := fake(t, "settings")

@@ -36,7 +36,7 @@ type result struct {
 	// Commit is where the piece ran. The result holds for each commit with the same Fingerprint.
 	Commit      string `json:"commit"`
 	Fingerprint string `json:"fingerprint"`
-	// Roots identifies the root disks with systemd that existed after the run, one on each line. They are not part
+	// Roots identifies the root disks with systemd that existed before or after the run, one on each line. They are not part
 	// of Fingerprint, because later pieces build further ones.
 	Roots string `json:"roots,omitempty"`
 }
@@ -65,10 +65,12 @@ func (q qualifier) fingerprint(p piece) (string, error) {
 // systemdRoots matches the disks of hack/vm/systemd-root.
 const systemdRoots = "systemd-*.ext4"
 
+var escapeGlob = strings.NewReplacer(`\`, `\\`, "[", `\[`, "*", `\*`, "?", `\?`).Replace
+
 // disks identifies the files that match a pattern in the directories of a piece's images.
 func (q qualifier) disks(p piece, pattern string) (all string, _ error) {
 	for _, name := range p.images {
-		build, err := inputs.Images(filepath.Join(filepath.Dir(q.dir), "vm-"+name+"-*", pattern))
+		build, err := inputs.Images(filepath.Join(escapeGlob(filepath.Dir(q.dir)), "vm-"+name+"-*", pattern))
 		if err != nil {
 			return "", err
 		}
@@ -96,11 +98,12 @@ func (q qualifier) load(p piece) (r result, _ error) {
 	return r, errors.Join(err, rootsErr)
 }
 
-func (q qualifier) store(p piece, r result) (err error) {
-	r.Commit = q.commit
-	if r.Roots, err = q.disks(p, systemdRoots); err != nil {
+func (q qualifier) store(p piece, r result) error {
+	roots, err := q.disks(p, systemdRoots)
+	if err != nil {
 		return err
 	}
+	r.Commit, r.Roots = q.commit, r.Roots+roots
 	text, err := json.Marshal(r)
 	if err != nil {
 		return err
@@ -136,7 +139,7 @@ func (q qualifier) table() error {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%.12s\n", p.name, r.State, planned, took, r.Reason, r.Commit)
 	}
-	fmt.Fprintf(w, "Commit %.12s has passed %d of %d pieces in %s.%s\nLogs: %s\n",
+	fmt.Fprintf(w, "This checkout of %.12s has passed %d of %d pieces in %s.%s\nLogs: %s\n",
 		q.commit, len(q.pieces)-len(open), len(q.pieces), total.Round(time.Second), timeLeft(open), q.resultsDir())
 	return w.Flush()
 }
