@@ -129,12 +129,12 @@ func TestSettingsOfARealNFSServer(t *testing.T) {
 	h.unpublish(h.volume)
 	h.at = strings.TrimSpace(realhost.Sh(t, "zfs", "get", "-H", "-o", "value", "mountpoint", pool.Parent()+"/check-nfs"))
 	// After many changes of the exports, the kernel's cache holds the volume for some seconds.
-	defer poll.Until(t, "the deletion of the volume", func() bool {
+	defer poll.Retry(t, "the deletion of the volume", func() error {
 		_, err := h.controller().DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: h.volume})
 		if status.Code(err) != codes.Unavailable {
 			h.must(nil, err)
 		}
-		return err == nil
+		return err
 	})
 	run := func(name string, test func(nfsHost)) {
 		t.Run(name, func(t *testing.T) {

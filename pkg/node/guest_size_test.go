@@ -169,7 +169,7 @@ func TestGuestQueriesToAnUnresponsiveServerTimeOut(t *testing.T) {
 		t.Errorf("another volume: %v", err)
 	}
 	speak()
-	poll.Until(t, "an answer", func() bool { _, err := v.stats(v.staging); return err == nil })
+	poll.Retry(t, "an answer", func() error { _, err := v.stats(v.staging); return err })
 	v.wantHealth()
 	must(t, v.unstage())
 	must(t, other.unstage())

@@ -98,7 +98,7 @@ func (p realPool) Checkpoint() (rewind func()) {
 
 // reimport calls fn while the pool is exported.
 func (p realPool) reimport(fn func(), options ...string) {
-	poll.Until(p.t, "the export", func() bool { return realhost.Run("zpool", "export", p.pool.Name) == nil })
+	poll.Retry(p.t, "the export", func() error { return realhost.Run("zpool", "export", p.pool.Name) })
 	fn()
 	realhost.Sh(p.t, "zpool", slices.Concat([]string{"import", "-N", "-d", p.pool.Dir()}, options, []string{p.pool.Name})...)
 }
@@ -112,7 +112,7 @@ func newRealHosts(t *testing.T, options ...string) (a, b *host) {
 	receiver := &realhost.Pool{Name: "receiver", Bytes: 512 << 20, Options: options}
 	for _, p := range []*realhost.Pool{sender, receiver} {
 		rig.Must(t, p.Up())
-		t.Cleanup(func() { poll.Until(t, "the end of pool "+p.Name, func() bool { return p.Down() == nil }) })
+		t.Cleanup(func() { poll.Retry(t, "the end of pool "+p.Name, p.Down) })
 	}
 	return newHosts(t, realPool{client, t, sender}, realPool{client, t, receiver}, "sender/csi", "receiver/the copy")
 }

@@ -69,14 +69,14 @@ func TestC13TheDeviceOfAZvolIsLate(t *testing.T) {
 		}
 		cancel()
 		r := creation(name, "iscsi", 64*mib, asBlock())
-		poll.Until(t, "the next create succeeds", func() bool {
+		poll.Retry(t, "the next create succeeds", func() error {
 			_, err := p.CreateVolume(soon(t), r)
-			return err == nil
+			return err
 		})
-		poll.Until(t, "the next publish succeeds", func() bool {
+		poll.Retry(t, "the next publish succeeds", func() error {
 			answer, err := p.ControllerPublishVolume(soon(t), v.publishRequest())
 			v.info = answer.GetPublishContext()
-			return err == nil
+			return err
 		})
 		if st, err := os.Stat(device); err != nil || st.Mode()&os.ModeDevice == 0 {
 			t.Errorf("%s: %v, %v", device, st, err)
@@ -118,7 +118,7 @@ func TestC50TargetsComeBackWithoutModules(t *testing.T) {
 		steps = append(steps, all[:len(all)-1]) // the HBA is shared
 	}
 	hba := filepath.Dir(backstoreOf(t, list[0].info["iqn"]))
-	host.Daemon.Kill()
+	killSharedDaemon(t)
 	for _, all := range steps {
 		for _, do := range all {
 			step(t, do())
@@ -166,7 +166,7 @@ func TestC50TargetsComeBackWithoutModules(t *testing.T) {
 	realhost.Sh(t, "zfs", "set", "volmode=dev", broken)
 	poll.Until(t, "the device is back", func() bool { return exists("/dev/zvol/" + broken) })
 	for _, v := range list {
-		poll.Until(t, "no call works on "+v.id, func() bool { return v.tryUnpublish() == nil })
+		poll.Retry(t, "no call works on "+v.id, v.tryUnpublish)
 		v.remove()
 	}
 }

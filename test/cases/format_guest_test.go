@@ -127,7 +127,7 @@ func TestC34AfterAnOutageWithoutRecords(t *testing.T) {
 	v := newExt4(t, oldAPI(), "c34")
 	v.up()
 	write(t, v.data(), "kept")
-	host.Daemon.Kill()
+	killSharedDaemon(t)
 	forgetRecords(t, host.Daemon)
 	killAndRestart(t, host.Daemon)
 

@@ -393,6 +393,22 @@ func forgetRecords(t *testing.T, d *realdaemon.Daemon) {
 	}
 }
 
+// killSharedDaemon kills the shared daemon, which the test must start again. If the test fails, the daemon is
+// restarted for it, because all later tests would otherwise fail too.
+func killSharedDaemon(t *testing.T) {
+	t.Helper()
+	host.Daemon.Kill()
+	t.Cleanup(func() {
+		if !t.Failed() {
+			return
+		}
+		host.Daemon.Kill()
+		if err := host.Daemon.Start(context.Background()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // killAndRestart kills a daemon and starts it again with a new connection.
 func killAndRestart(t *testing.T, d *realdaemon.Daemon) {
 	t.Helper()

@@ -226,7 +226,7 @@ func TestC35AMountFromADeadServerEnds(t *testing.T) {
 		t.Errorf("mounted: %+v", at)
 	}
 	speak()
-	poll.Until(t, "the last call has ended", func() bool { return dead.tryStage() == nil })
+	poll.Retry(t, "the last call has ended", dead.tryStage)
 	dead.unstage()
 	for _, v := range []*vol{dead, well} {
 		v.unpublish()

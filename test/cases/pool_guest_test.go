@@ -137,9 +137,9 @@ func TestC17AKeyThatIsNotLoaded(t *testing.T) {
 	}
 
 	realhost.Sh(t, "zfs", "load-key", "-L", "file://"+key, "c17/enc")
-	poll.Until(t, "the pool is used without a restart", func() bool {
+	poll.Retry(t, "the pool is used without a restart", func() error {
 		_, err := v1.ControllerPublishVolume(soon(t), locked[0].publishRequest())
-		return err == nil
+		return err
 	})
 	for _, v := range locked {
 		v.publish()

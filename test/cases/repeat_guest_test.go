@@ -29,7 +29,7 @@ func TestC11OneVolumeForOneNameAfterAKill(t *testing.T) {
 	stopped := stoppedTool(t, dir)
 	_, err := oldAPI().CreateVolume(soon(t), r)
 	wantCode(t, "while it runs", err, "", codes.Aborted)
-	host.Daemon.Kill()
+	killSharedDaemon(t)
 	if err := <-ended; err == nil {
 		t.Fatal("the call got its answer")
 	}

@@ -126,7 +126,7 @@ func TestC58NoPasswordIsLogged(t *testing.T) {
 		if err != nil {
 			texts = append(texts, err.Error())
 		}
-		poll.Until(t, "the call has ended", func() bool { return v.tryUnstage() == nil })
+		poll.Retry(t, "the call has ended", v.tryUnstage)
 		wantLoggedOut(t, v.info["iqn"])
 	}
 	v.secrets = nil

@@ -67,7 +67,7 @@ func TestC23SerialsAreTheVolumesOwn(t *testing.T) {
 	a.nodeUnpublish()
 	a.unstage()
 	steps := teardown(t, a.info["iqn"]) // the target is restarted
-	host.Daemon.Kill()
+	killSharedDaemon(t)
 	for _, do := range steps {
 		step(t, do())
 	}

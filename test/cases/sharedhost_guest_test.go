@@ -91,9 +91,9 @@ func TestNFSClientContinuesAfterALateMount(t *testing.T) {
 	v.up()
 	share := v.info["share"]
 	unmount := func(dir string) {
-		poll.Until(t, dir+" is unmounted", func() bool {
+		poll.Retry(t, dir+" is unmounted", func() error {
 			realhost.FlushExports(t)
-			return unix.Unmount(dir, 0) == nil
+			return unix.Unmount(dir, 0)
 		})
 	}
 	continuesAfter := func(verb, dataset string) {

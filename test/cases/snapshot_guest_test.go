@@ -53,7 +53,7 @@ func TestC41HelperSnapshotsAreTheClones(t *testing.T) {
 	}()
 	stopped := stoppedTool(t, dir)
 	before := snapshotsOf(t, a.dataset())
-	host.Daemon.Kill()
+	killSharedDaemon(t)
 	endTool(t, stopped)
 	if err := <-ended; err == nil {
 		t.Fatal("the call got its answer")

@@ -85,7 +85,7 @@ func TestC44TheBackstoreGoesBeforeTheZvol(t *testing.T) {
 		v.publish()
 		iqn := v.info["iqn"]
 		steps := teardown(t, iqn)
-		host.Daemon.Kill()
+		killSharedDaemon(t)
 		for _, do := range steps[:done] {
 			step(t, do())
 		}

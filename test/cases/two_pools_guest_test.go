@@ -84,17 +84,17 @@ func TestOnePoolOfTwoFails(t *testing.T) {
 
 	frail.Heal()
 	_ = writer.Wait() // the result does not matter
-	poll.Until(t, "the pool that is back is used", func() bool { return published[1].tryUnpublish() == nil })
+	poll.Retry(t, "the pool that is back is used", published[1].tryUnpublish)
 	d.Kill()
 	realhost.ExportPool(t, "frail", "-u", "127.0.0.1:"+share)
 	step(t, d.Start(soon(t)))
 	works("not imported", "away")
 	refused("not imported")
 	realhost.Sh(t, "zpool", "import", "-o", "cachefile=none", "-d", "/dev/mapper", "frail")
-	poll.Until(t, "its volume is served without a call", func() bool { return published[0].tryStage() == nil })
-	poll.Until(t, "its other volume is published again", func() bool {
+	poll.Retry(t, "its volume is served without a call", published[0].tryStage)
+	poll.Retry(t, "its other volume is published again", func() error {
 		_, err := p.ControllerPublishVolume(soon(t), published[1].publishRequest())
-		return err == nil
+		return err
 	})
 	if twice := strings.Count(realhost.Sh(t, "cat", "/proc/self/mounts"), "frail/csi "); twice != 1 {
 		t.Errorf("the parent is mounted %d times", twice)

@@ -34,7 +34,7 @@ func TestC08UnpublishIsRepeatedAfterTheUnmount(t *testing.T) {
 	if len(mounts(t, v.target())) != 0 {
 		t.Fatal("it is still mounted, so the unpublish is not cut off after the unmount")
 	}
-	host.Daemon.Kill()
+	killSharedDaemon(t)
 	endTool(t, stopped)
 	if err := <-ended; err == nil {
 		t.Fatal("the unpublish got its answer")

@@ -40,7 +40,7 @@ func withMultipathd(t *testing.T, text string) {
 		testpoll.Until(t, "the end of multipathd", func() bool { return exec.Command("pgrep", "-x", "multipathd").Run() != nil })
 		_ = os.Remove(conf)
 	})
-	testpoll.Until(t, "multipathd", func() bool { return exec.Command("multipathd", "show", "status").Run() == nil })
+	testpoll.Retry(t, "multipathd", func() error { return exec.Command("multipathd", "show", "status").Run() })
 }
 
 func TestGuestMultipath(t *testing.T) {

@@ -48,7 +48,7 @@ func TestReadyWithOneOfTwoPools(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() { e.Run(ctx); close(ended) }()
-	poll.Until(t, "readiness", func() bool { return e.Ready() == nil })
+	poll.Retry(t, "readiness", e.Ready)
 	_, err := e.Create(t.Context(), rig.With(rig.Request("w", "nfs"), "pool", "other"))
 	rig.WantKind(t, err, fault.Unavailable, `"other"`)
 	e.MustCreate(rig.Request("v", "nfs"))

@@ -79,7 +79,7 @@ func TestReconcileBesideAPoolThatDoesNotAnswer(t *testing.T) {
 		_, err := e.Create(t.Context(), rig.With(rig.Request("w", "nfs"), "pool", "other"))
 		rig.WantKind(t, err, fault.Unavailable, "does not respond")
 		close(unblock)
-		poll.Until(t, "a reconcile without errors", func() bool { return e.Reconcile(t.Context()) == nil })
+		poll.Retry(t, "a reconcile without errors", func() error { return e.Reconcile(t.Context()) })
 		e.MustCreate(rig.With(rig.Request("w", "nfs"), "pool", "other"))
 	})
 }
@@ -289,7 +289,7 @@ func TestRunNoticesAnImport(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() { e.Run(ctx); close(ended) }()
-	poll.Until(t, "readiness", func() bool { return e.Ready() == nil })
+	poll.Retry(t, "readiness", e.Ready)
 
 	e.Pool.SetState("DEGRADED")
 	rig.Must(t, e.LoseExports(true))
@@ -298,7 +298,7 @@ func TestRunNoticesAnImport(t *testing.T) {
 	e.Pool.Suspend()
 	poll.Until(t, "the suspension", func() bool { return contains(e.Ready(), "suspended") })
 	e.Pool.Resume()
-	poll.Until(t, "readiness", func() bool { return e.Ready() == nil })
+	poll.Retry(t, "readiness", e.Ready)
 	cancel()
 	<-ended
 }

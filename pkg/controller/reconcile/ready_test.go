@@ -49,7 +49,7 @@ func startSlowly(t *testing.T, e *rig.Env, listErr error) (finish func()) {
 	finish = sync.OnceFunc(func() { close(slow.unblock) })
 	t.Cleanup(running.Wait)
 	t.Cleanup(finish)
-	poll.Until(t, "readiness", func() bool { return s.Ready() == nil })
+	poll.Retry(t, "readiness", s.Ready)
 	return finish
 }
 

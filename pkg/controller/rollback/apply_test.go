@@ -142,9 +142,9 @@ func TestRaceWithAPublish(t *testing.T) {
 					rig.WantKind(t, err, fault.Precondition, "published")
 				}
 			})
-			poll.Until(t, "the publication", func() bool {
+			poll.Retry(t, "the publication", func() error {
 				_, err := f.Publish(t.Context(), rig.To(f.v, rig.NodeA))
-				return err == nil
+				return err
 			})
 			atPublish := f.Pool.Rollbacks()
 			both.Wait()

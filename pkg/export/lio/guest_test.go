@@ -123,7 +123,7 @@ func zvolName(path string) string { return strings.TrimPrefix(path, zvol.Dir) }
 // destroy destroys the zvol at a device path, which udev may still have open.
 func destroy(t *testing.T, path string) {
 	t.Helper()
-	testpoll.Until(t, "the end of "+path, func() bool { return realhost.Run("zfs", "destroy", zvolName(path)) == nil })
+	testpoll.Retry(t, "the end of "+path, func() error { return realhost.Run("zfs", "destroy", zvolName(path)) })
 }
 
 func command(argv ...string) (string, error) {

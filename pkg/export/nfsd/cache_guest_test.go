@@ -165,6 +165,6 @@ func TestGuestUnpublishedVolumeIsNotBusy(t *testing.T) {
 	realhost.FlushExports(t)
 	w.mountable("127.0.0.1", v)
 	w.works(w.Remove(t.Context(), v.UUID))
-	poll.Until(t, "the unmount", func() bool { return unix.Unmount(v.Source, 0) == nil })
+	poll.Retry(t, "the unmount", func() error { return unix.Unmount(v.Source, 0) })
 	w.must(unix.Mount(dataset, v.Source, "zfs", 0, "zfsutil"))
 }

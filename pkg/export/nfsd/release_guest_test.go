@@ -208,12 +208,12 @@ func TestGuestQuickExportsAreWaitedFor(t *testing.T) {
 	}
 	g.busy(g.zfs.Unmount(t.Context(), dir))
 	// Retry, because a flush by another program can make the release fail.
-	poll.Until(t, "the release", func() bool {
+	poll.Retry(t, "the release", func() error {
 		err := g.ReleaseFilesystem(t.Context(), dir, nil)
 		if err != nil && !errors.Is(err, fault.Unavailable) {
 			t.Fatal(err)
 		}
-		return err == nil
+		return err
 	})
 	g.must(g.zfs.Unmount(t.Context(), dir), g.zfs.Destroy(t.Context(), dataset))
 }
