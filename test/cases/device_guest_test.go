@@ -166,7 +166,7 @@ func TestC50TargetsComeBackWithoutModules(t *testing.T) {
 	realhost.Sh(t, "zfs", "set", "volmode=dev", broken)
 	poll.Until(t, "the device is back", func() bool { return exists("/dev/zvol/" + broken) })
 	for _, v := range list {
-		poll.Retry(t, "no call works on "+v.id, v.tryUnpublish)
+		poll.Retry(t, "the unpublish of "+v.id, v.tryUnpublish)
 		v.remove()
 	}
 }

@@ -73,8 +73,8 @@ func ownDaemon(t *testing.T, name string, args ...string) *realdaemon.Daemon {
 // the end of the test.
 func startDaemon(t *testing.T, name, pool string, down func() error, args ...string) *realdaemon.Daemon {
 	t.Helper()
-	dir := filepath.Join(host.Daemon.Dir, name)
-	if err := os.Mkdir(dir, 0o755); err != nil {
+	dir, err := os.MkdirTemp(host.Daemon.Dir, name+"-") // -test.count repeats the name
+	if err != nil {
 		t.Fatal(err)
 	}
 	d := &realdaemon.Daemon{Dir: dir, Pool: pool, Env: host.Daemon.Env,
