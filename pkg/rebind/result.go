@@ -12,7 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 )
 
-// describe says where data comes from, and how old it is.
+// describe returns the source and the age of the data.
 func describe(from record.Place, at time.Time) string {
 	when := fmt.Sprintf("%s (%s ago)", lineage.Stamp(at), max(time.Since(at), 0).Round(time.Second))
 	switch from {

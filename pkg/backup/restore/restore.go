@@ -68,7 +68,7 @@ type Options struct {
 	// Check can refuse the parameters before any download. They include the key that a volume needs if it has inherited
 	// its encryption, and its new parent has none. Check can be nil.
 	Check func(class.Params) error `json:"-"`
-	// Cluster is the cluster that asks for a rebind. Other restores keep the cluster of the backup.
+	// Cluster is the cluster that requests a rebind. Other restores keep the cluster of the backup.
 	Cluster string `json:"-"`
 }
 

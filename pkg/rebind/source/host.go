@@ -31,7 +31,7 @@ const (
 	Backups        Search = "backups"
 )
 
-// Query asks the host of a pool for candidates. The only allowed change to it and the next two types is a new optional field.
+// Query requests candidates from the host of a pool. The only allowed change to it and the next two types is a new optional field.
 type Query struct {
 	Search Search       `json:"search"`
 	Pool   string       `json:"pool"`
