@@ -13,7 +13,7 @@ func TestSectionsOfTheKubernetesTestsExist(t *testing.T) {
 	for _, m := range regexp.MustCompile(`(\w+) += "(docs/.+\.md|README\.md)"`).FindAllStringSubmatch(code, -1) {
 		paths[m[1]] = m[2]
 	}
-	calls := regexp.MustCompile(`\.(?:sectionOf|follow)\((\w+), "(.+?)"`).FindAllStringSubmatch(code, -1)
+	calls := regexp.MustCompile(`\.(?:sectionOf|joinSection|follow)\((\w+), "(.+?)"`).FindAllStringSubmatch(code, -1)
 	for _, m := range calls {
 		page, anchor := paths[m[1]], markdown.Anchor(m[2])
 		if len(markdown.Parse(read(t, page)).Section(anchor)) == 0 {

@@ -38,6 +38,7 @@ const (
 )
 
 var (
+	// namedYAML allows no hyphen, so that a page does not replace the backup-values.yaml of the tests.
 	namedYAML   = regexp.MustCompile(`^# (\w+\.yaml)\n`)
 	remoteCRDs  = regexp.MustCompile(`-k "https://\S+/crd\?\S+`)
 	remoteRoles = regexp.MustCompile(`-k "https://\S+/snapshot-controller\?\S+`)
