@@ -155,6 +155,10 @@ test-install: test-release ## [25 min] Install, upgrade and remove the last comm
 test-trixie: export TARN_IMAGE := trixie
 test-trixie: guest machines ## [35 min] Run the VM tests on Debian 13 instead of Debian 12
 
+.PHONY: outage
+outage: build-tools ## [15 min] Reboot a host with encrypted volumes, and cut a node off from one of its two hosts
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^Test(Pair|DeadServer)$$/EncryptedReboot' ./test/system/outage
+
 .PHONY: move
 move: build-tools ## [30 min] Move a pool between two VMs while a third writes: TARN_MOVES (10) planned moves and as many power losses
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMove$$' ./test/system/move

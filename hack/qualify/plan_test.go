@@ -18,10 +18,14 @@ import (
 
 // leftOut holds the reason for each test or scenario of test/system and test/backup that no piece runs.
 var leftOut = map[string]string{
-	"TestPair":                            "make machines runs its short form",
+	"TestPair/Reboot":                     "make machines runs it",
+	"TestPair/PowerLoss":                  "make machines runs its short form",
+	"TestPair/UnsyncedWrite":              "make machines runs it",
+	"TestPair/TwoReaders":                 "make machines runs it",
+	"TestPair/ZeroedAfterReboot":          "make machines runs it",
+	"TestPair/DeadNode":                   "make machines runs it",
 	"TestVolatileDisks":                   "make machines runs it",
 	"TestStartSidecarsInGuest":            "it is a part of TestVolatileDisks",
-	"TestDeadServer":                      "make faults runs it",
 	"TestFailoverWithDRBD/PlannedMove":    "router-pair has the same move",
 	"TestFailoverWithDRBD/TimedPowerLoss": "router-pair has the same power loss",
 	"TestFailoverWithDRBD/WriteLatency":   "it is a measurement",
@@ -113,6 +117,22 @@ func TestEachLongTestHasAPieceOrIsAMeasurement(t *testing.T) {
 			if hasPiece == slices.Contains(measurements, test) {
 				t.Errorf("%s of %s must be either in a piece or a measurement", test, file)
 			}
+		}
+	}
+}
+
+// On Debian 12, which CI uses, these tests pass without reaching the feature.
+func TestFeaturesThatDebian12LacksRunOnDebian13(t *testing.T) {
+	for test, feature := range map[string]string{
+		"TestScenariosOnZFS":            "the replication of encrypted volumes",
+		"TestMigrate/ThereAndBack":      "the migration of encrypted volumes",
+		"TestSegmentHistories":          "segments of encrypted disks",
+		"TestGuestAuthentication":       "NVMe's keys on a host",
+		"TestGuestKeysAreUsedOrRefused": "NVMe's keys on a node",
+		"TestLocalVolumeCanBeIDMapped":  "ID-mapped mounts",
+	} {
+		if !slices.ContainsFunc(pieces, func(p piece) bool { return p.images[0] == "trixie" && slices.Contains(p.proofs, passLine(test)) }) {
+			t.Errorf("no piece tests %s: run %s on trixie", feature, test)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func (v encryptedVolume) capability() string {
 // storage host, the volumes must stay locked until the KMS starts, and then have their data.
 func (p *pair) encryptedReboot() {
 	if testing.Short() {
-		p.T.Skip("this scenario needs another boot; `make faults` runs it")
+		p.T.Skip("this scenario needs another boot; `make outage` runs it")
 	}
 	const ext4 = `"mount":{"fs_type":"ext4"}`
 	volumes := []encryptedVolume{
