@@ -42,6 +42,7 @@ func (c *cluster) operatesTwoHosts(ctx context.Context) error {
 		c.pluginStep("the pages open without metrics"),
 		c.pluginStep("keys and reports land on the laptop"),
 		c.pluginStep("use the trash"),
+		c.pluginStep("replace the data of a claim"),
 		act{"the second host loses power", c.cutPower},
 		c.pluginStep("its claim returns on the first host"),
 		c.pluginStep("verify and forget backups"),

@@ -198,6 +198,46 @@ use-the-trash() {
   shows 'removed tank/' trash empty rubbish --yes
 }
 
+set-reclaim-policy() { kubectl patch pv "$1" -p "spec: {persistentVolumeReclaimPolicy: $2}" >&2; }
+
+# bind-again VOLUME follows "Bind a released volume" in docs/operations.md.
+bind-again() {
+  kubectl delete pvc orders >&2
+  await jsonpath='{.status.phase}=Released' "pv/$1"
+  kubectl patch pv "$1" --type merge -p '{"spec":{"claimRef":{"uid":null,"resourceVersion":null}}}' >&2
+  claim orders tank "volumeName: $1" | apply
+}
+
+# This follows "Replace a claim's data" in docs/restore.md, and goes back once on the way.
+replace-the-data-of-a-claim() {
+  claim orders tank | apply
+  runs 'echo good >/data/v/may.txt' v=orders
+  shows offsite protect orders --backup offsite --backups last=5,yearly=2
+  shows default/orders backup run orders
+  runs 'echo damaged >/data/v/may.txt' v=orders
+  kubectl tarn backup restore orders --as orders --storage-class tank >restored.yaml
+  shows default/orders backup run orders # saves the damage, and the unused copy
+  old=$(kubectl get pvc orders -o jsonpath='{.spec.volumeName}')
+  set-reclaim-policy "$old" Retain
+  kubectl delete pvc orders >&2
+  apply <restored.yaml
+  runs 'grep -x good /data/v/may.txt' v=orders
+  new=$(kubectl get pvc orders -o jsonpath='{.spec.volumeName}')
+
+  bind-again "$old"
+  runs 'grep -x damaged /data/v/may.txt' v=orders
+  bind-again "$new"
+  runs 'grep -x good /data/v/may.txt' v=orders
+
+  set-reclaim-policy "$old" Delete
+  await delete "pv/$old"
+  set-reclaim-policy "$new" Delete
+  shows "$new" backup run orders
+  folder=$(mktemp -u -p .)
+  kubectl tarn files get orders may.txt --to "$folder" >&2
+  grep -x good "$folder/may.txt"
+}
+
 its-claim-returns-on-the-first-host() {
   refuses 'storage-2 does not answer.*tarn check' status
   refuses 'Backup: +\w+ old' describe outside
