@@ -159,6 +159,9 @@ func (rv *Reverter) revert(ctx context.Context, id volume.ID, req Request) (Plan
 	if err != nil {
 		return Plan{}, err
 	}
+	if err := rv.destroyBackupClones(ctx, s); err != nil {
+		return Plan{}, err
+	}
 	r := s.volume
 	if s.shrinks() {
 		r.Rollback = r.NewRollbackMark()
@@ -181,6 +184,23 @@ func (rv *Reverter) revert(ctx context.Context, id volume.ID, req Request) (Plan
 		s.plan.Warnings = append(s.plan.Warnings, fmt.Sprintf("the daemon will finish the rollback: %v", unfinished))
 	}
 	return s.plan, nil
+}
+
+// destroyBackupClones destroys the temporary clones that a killed daemon's backups have left on the newer snapshots.
+// The sweep of package scratch does that too, but may not have run since the restart.
+func (rv *Reverter) destroyBackupClones(ctx context.Context, s state) error {
+	for _, n := range s.plan.Newer {
+		for _, clone := range n.Clones {
+			if _, isScratch := s.pool.ScratchID(clone); !isScratch {
+				continue
+			}
+			err := pool.RetryBusy(ctx, s.volume.ID, func() error { return rv.cfg.ZFS.Destroy(ctx, clone) })
+			if err != nil && !errors.Is(err, zfs.ErrNotExist) {
+				return pool.WrapError(err, "destroy a backup's temporary clone of volume %s, whose data is unchanged", s.volume.ID)
+			}
+		}
+	}
+	return nil
 }
 
 // discard destroys the newer snapshots and bookmarks by name, and then the changes. It avoids

@@ -10,8 +10,10 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/poll"
@@ -39,6 +41,19 @@ func TestRollbackKeepsSizeAndReservation(t *testing.T) {
 			f.WantSnapshots("tank/v@s")
 		})
 	}
+}
+
+func TestRollbackDestroysOnlyTheCloneOfAKilledBackup(t *testing.T) {
+	const name = record.BackupPrefix + rig.StrayUUID
+	const container, foreign = rig.Parent + "/" + record.IncomingDir, "tank/" + name
+	f := newFixture(rig.New(t), rig.Request("v", volume.ISCSI))
+	rig.Must(t, errors.Join(f.Pools().CreateContainer(t.Context(), container), f.Pool.TakeSnapshot(dataset+"@"+name)))
+	for _, clone := range []string{container + "/" + name, foreign} {
+		rig.Must(t, f.Pool.Clone(t.Context(), dataset+"@"+name, zfs.Spec{Name: clone, VolumeBytes: rig.GiB, Thin: true}))
+	}
+	f.wantUnchanged(f.plan("s").Request(true), fault.Precondition, "newer ones are needed")
+	rig.Must(t, f.Pool.Destroy(t.Context(), foreign))
+	f.wantRolledBack()
 }
 
 func TestOnlyWhatWasConfirmedIsDestroyed(t *testing.T) {

@@ -209,7 +209,7 @@ func obstacleOf(l record.Layout, e report.SnapshotEntry) string {
 	}
 	for _, clone := range e.Clones {
 		if _, isScratch := l.ScratchID(clone); isScratch {
-			continue // it ends with its backup
+			continue // it ends with its backup, or else in destroyBackupClones
 		}
 		if id, ok := l.VolumeOf(clone); ok {
 			clone = id.String() + " (deleted; see `tarn trash list` and `tarn orphans`)"
