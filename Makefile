@@ -202,9 +202,10 @@ years: build-tools build/failover-$(or $(TARN_FROM),0.3.0) ## [15 min] Take a da
 histories: ## [50 min] Play 50 random histories of a standby on real ZFS, starting with TARN_SEED
 	TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.run=TestHistoriesOnZFS' hack/guest-tests --long ./pkg/replica
 
+# csi-sanity expands a mounted disk, which Debian 12's kernel does not allow with local access.
 .PHONY: local
 local: build-tools bin/tarn-0.4.0 ## [25 min] Test local access with both conformance suites, a power loss, version 0.4.0 and a promotion (SCENARIOS='PowerLoss|Access' omits the suites)
-	$(if $(SCENARIOS),,TARN_CPUS=1 TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/sanity/local)
+	$(if $(SCENARIOS),,TARN_IMAGE=trixie TARN_CPUS=1 TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/sanity/local)
 	CGO_ENABLED=0 $(GO) test -tags vm -p 1 -count 1 -v -timeout 1h -run '^TestLocal($(SCENARIOS))' ./test/system/outage ./test/system/replica
 
 .PHONY: standby

@@ -32,8 +32,9 @@ var pieces = []piece{
 		"ReportOfALongProperty ReportOfABackupThatReadsTheStandby ReportOfAMountedStandby ReportOfATemporaryProperty ReportOfADiskWithLargeBlocks "+
 		"MistakeOfAMountPointOnTheStandby MistakesOfACleanup"),
 
-	long("local-suites", 33, "test/sanity/local", "LocalConformanceV0 LocalSanityV1"),
-	long("local-id-mapping", unmeasured, "test/e2e", "LocalVolumeCanBeIDMapped").on("trixie"), // CI skips it on Debian 12
+	// Only Debian 13 can expand a mounted local disk, and map the IDs of a dataset.
+	long("local-suites", 33, "test/sanity/local", "LocalConformanceV0 LocalSanityV1").on("trixie"),
+	long("local-features", unmeasured, "test/e2e", "LocalVolumeCanBeIDMapped LocalVolumeKeepsItsFeatures").on("trixie"),
 	goTests("local", 19, "local SCENARIOS=PowerLoss|Access", "TestLocalPowerLoss",
 		"TestLocalAccess/OlderNode", "TestLocalAccess/OlderController", "TestLocalAccess/Migration", "TestLocalAccess/Promotion").
 		in(replicaTests + " test/system/outage").core("a local pod loses no synced write, and cannot write to a demoted copy"),

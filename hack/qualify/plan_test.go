@@ -124,12 +124,13 @@ func TestEachLongTestHasAPieceOrIsAMeasurement(t *testing.T) {
 // On Debian 12, which CI uses, these tests pass without reaching the feature.
 func TestFeaturesThatDebian12LacksRunOnDebian13(t *testing.T) {
 	for test, feature := range map[string]string{
-		"TestScenariosOnZFS":            "the replication of encrypted volumes",
-		"TestMigrate/ThereAndBack":      "the migration of encrypted volumes",
-		"TestSegmentHistories":          "segments of encrypted disks",
-		"TestGuestAuthentication":       "NVMe's keys on a host",
-		"TestGuestKeysAreUsedOrRefused": "NVMe's keys on a node",
-		"TestLocalVolumeCanBeIDMapped":  "ID-mapped mounts",
+		"TestScenariosOnZFS":              "the replication of encrypted volumes",
+		"TestMigrate/ThereAndBack":        "the migration of encrypted volumes",
+		"TestSegmentHistories":            "segments of encrypted disks",
+		"TestGuestAuthentication":         "NVMe's keys on a host",
+		"TestGuestKeysAreUsedOrRefused":   "NVMe's keys on a node",
+		"TestLocalVolumeCanBeIDMapped":    "ID-mapped mounts",
+		"TestLocalVolumeKeepsItsFeatures": "the expansion of a mounted local disk",
 	} {
 		if !slices.ContainsFunc(pieces, func(p piece) bool { return p.images[0] == "trixie" && slices.Contains(p.proofs, passLine(test)) }) {
 			t.Errorf("no piece tests %s: run %s on trixie", feature, test)

@@ -140,7 +140,7 @@ func New(cfg Config) (*Service, error) {
 	s.guard = room.New(room.Config{ZFS: cfg.ZFS, Host: cfg.Host, Operation: cfg.Operation, Log: cfg.Log}, s.pools, s.bin)
 	s.provisioner = provision.New(provision.Config{
 		ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Operation: cfg.Operation, Log: cfg.Log,
-		ResizeExport: s.publisher.ResizeExport,
+		CheckResize: s.publisher.Local().CheckResize, ResizeExport: s.publisher.ResizeExport,
 	}, s.pools, s.rules, s.keys, s.destroyer, s.bin, s.snapshots, s.guard)
 	s.registry = reassign.New(cfg.ZFS, s.pools, s.rules, s.publisher, s.destroyer, s.bin, s.provisioner)
 	s.advisor = offer.New(offer.Config{ZFS: cfg.ZFS, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Log: cfg.Log}, s.pools, s.publisher, s.bin)

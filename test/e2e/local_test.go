@@ -5,12 +5,15 @@ package e2e
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
@@ -33,6 +36,32 @@ func (l *testVolume) wantSync(want string) {
 	}
 }
 
+// expandUnderPod requires that an unsynced file outlasts an expansion. It stops the pod only if Tarn demands that.
+func (l *testVolume) expandUnderPod(bytes int64) {
+	l.t.Helper()
+	if l.kind.fsType == "" {
+		l.expandTo(bytes)
+		return
+	}
+	const text = "unsynced"
+	file := filepath.Join(l.target(), text)
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		l.t.Fatal(err)
+	}
+	_, err := controllerV1().ControllerExpandVolume(deadline(l.t), &csi.ControllerExpandVolumeRequest{VolumeId: l.id, CapacityRange: &csi.CapacityRange{RequiredBytes: bytes}})
+	if isDebian12 := strings.HasPrefix(realhost.Sh(l.t, "uname", "-r"), "6.1."); isDebian12 && status.Code(err) == codes.FailedPrecondition {
+		l.stopPod()
+		l.expandTo(bytes)
+		l.up()
+	} else if err != nil {
+		l.t.Fatal(err)
+	}
+	realhost.Sh(l.t, "blockdev", "--getsize64", l.targetMount().Source) // an old kernel would discard the file at this open
+	if got, err := os.ReadFile(file); string(got) != text {
+		l.t.Errorf("the unsynced file has %q after the expansion: %v", got, err)
+	}
+}
+
 func TestLocalVolumeKeepsItsFeatures(t *testing.T) {
 	startPlugins(t)
 	for _, k := range kinds {
@@ -42,7 +71,7 @@ func TestLocalVolumeKeepsItsFeatures(t *testing.T) {
 			v.wantSync("standard default")
 			v.writeSynced("local")
 			withoutDaemon(t, func() { realhost.Sh(t, "rm", "-r", host.Daemon.Dir+"/state/node") })
-			v.expandTo(2 * k.sizeBytes)
+			v.expandUnderPod(2 * k.sizeBytes)
 			must[*csi.NodeExpandVolumeResponse](t, "NodeExpandVolume")(nodeV1().NodeExpandVolume(deadline(t), &csi.NodeExpandVolumeRequest{
 				VolumeId: v.id, VolumePath: v.target(), CapacityRange: &csi.CapacityRange{RequiredBytes: 2 * k.sizeBytes}}))
 			stats := must[*csi.NodeGetVolumeStatsResponse](t, "NodeGetVolumeStats")(nodeV1().NodeGetVolumeStats(deadline(t), &csi.NodeGetVolumeStatsRequest{VolumeId: v.id, VolumePath: v.target()}))

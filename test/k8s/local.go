@@ -19,6 +19,7 @@ func (c *cluster) movesLocalVolumes(ctx context.Context) error {
 		act{"a second node joins", c.joinLate},
 		c.localStep("they move to the second node"),
 		c.localStep("they return to the storage host"),
+		c.localStep("a disk grows while its pod is stopped"),
 		c.localStep("both services restart under them"),
 		c.localStep("the volumes are healthy"),
 	)

@@ -97,6 +97,21 @@ they-return-to-the-storage-host() {
   have-every-record
 }
 
+# This follows "Expand a disk" in docs/local-access.md.
+a-disk-grows-while-its-pod-is-stopped() {
+  kubectl patch pvc data-ext4-0 -p 'spec: {resources: {requests: {storage: 512Mi}}}' >&2
+  if [[ $(ssh storage-1 uname -r) = 6.1.* ]]; then
+    eventually prints 'stop its pods until it has grown' kubectl describe pvc data-ext4-0
+  fi
+  kubectl scale statefulset ext4 --replicas 0 >&2
+  await delete pod/ext4-0
+  await jsonpath='{.spec.capacity.storage}=512Mi' "pv/$(volume-of ext4)"
+  kubectl scale statefulset ext4 --replicas 1 >&2
+  run-on storage-1
+  await jsonpath='{.status.capacity.storage}=512Mi' pvc/data-ext4-0
+  have-every-record
+}
+
 both-services-restart-under-them() {
   local services=(-n tarn pods --field-selector spec.nodeName=storage-1)
   kubectl delete --timeout=10m "${services[@]}" >&2

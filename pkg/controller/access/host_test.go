@@ -23,12 +23,13 @@ type host struct {
 	local        *access.Local
 	node         io.Closer
 	id, obstacle string
+	kernel       string
 	// pods has the user of each volume.
 	pods map[string][]string
 }
 
 func newHost(t *testing.T, change ...func(*controller.Config)) *host {
-	h := &host{id: "first", pods: map[string][]string{}}
+	h := &host{id: "first", kernel: oldKernel, pods: map[string][]string{}}
 	h.local = &access.Local{Grants: grant.Store{Dir: t.TempDir()}, Machine: h}
 	h.MovableHost = rig.NewMovableHost(t, append(change, func(c *controller.Config) { c.Local = h.local })...)
 	var err error
@@ -40,6 +41,7 @@ func newHost(t *testing.T, change ...func(*controller.Config)) *host {
 
 func (h *host) ID() (string, error)                                 { return h.id, nil }
 func (h *host) Obstacle(volume.Kind) string                         { return h.obstacle }
+func (h *host) KernelRelease() (string, error)                      { return h.kernel, nil }
 func (*host) PrepareDisk(context.Context, grant.Grant, int64) error { return nil }
 func (h *host) Users(g grant.Grant) ([]string, error)               { return h.pods[g.VolumeID], nil }
 

@@ -21,6 +21,8 @@ type Machine interface {
 	ID() (string, error)
 	// Obstacle returns the reason why no volume of a kind can be local, or "".
 	Obstacle(volume.Kind) string
+	// KernelRelease returns the output of `uname -r`.
+	KernelRelease() (string, error)
 	ImportID(dataset string) (string, error)
 	// PrepareDisk waits for the device of a zvol, and write-protects it for a read-only grant.
 	PrepareDisk(ctx context.Context, g grant.Grant, sizeBytes int64) error
@@ -56,6 +58,13 @@ func (Linux) Obstacle(kind volume.Kind) string {
 		return "SELinux is enforcing, and a second mount of a dataset cannot have its own label"
 	}
 	return ""
+}
+
+// KernelRelease implements Machine.
+func (Linux) KernelRelease() (string, error) {
+	var name unix.Utsname
+	err := unix.Uname(&name)
+	return unix.ByteSliceToString(name.Release[:]), os.NewSyscallError("uname", err)
 }
 
 // ImportID calls zfs.ImportID.

@@ -26,6 +26,27 @@ func (s *Set) Regrow(ctx context.Context, r *record.Volume) error {
 	if err != nil {
 		return WrapError(err, "read volume %s", r.ID)
 	}
+	// The size was restored before any local publication. Setting it again could discard the pod's unsynced
+	// writes: see access.Local.CheckResize.
+	if r.LocalNode() == "" {
+		if err := s.restoreSize(ctx, r, d); err != nil {
+			return err
+		}
+	}
+	if d.Bytes("refreservation") < r.Rollback.ReservedBytes {
+		err := s.Resize(ctx, r, []zfs.Setting{bytesSetting("refreservation", r.Rollback.ReservedBytes)})
+		if errors.Is(err, zfs.ErrNoSpace) {
+			return fmt.Errorf("volume %s: %w of %s: free up space, and the daemon restores it", r.ID, ErrNotReserved, volume.Size(r.Rollback.ReservedBytes))
+		}
+		if err != nil {
+			return WrapError(err, "restore the reservation of volume %s after its rollback", r.ID)
+		}
+	}
+	return WrapError(s.cfg.ZFS.Inherit(ctx, r.Dataset.Name, volume.PropRollback), "finish the rollback of volume %s", r.ID)
+}
+
+// restoreSize gives the zvol d the size of its rollback mark, unless it is larger.
+func (s *Set) restoreSize(ctx context.Context, r *record.Volume, d zfs.Dataset) error {
 	size, reserved := max(d.Bytes("volsize"), r.Rollback.SizeBytes), d.Bytes("refreservation")
 	// The size is set even if it looks right, because the `zfs rollback` of a killed daemon can still
 	// be in the kernel.
@@ -36,16 +57,7 @@ func (s *Set) Regrow(ctx context.Context, r *record.Volume) error {
 	if err := s.Resize(ctx, r, list); err != nil && (size > d.Bytes("volsize") || !errors.Is(err, zfs.ErrNoSpace)) {
 		return WrapError(err, "restore the size of volume %s after its rollback", r.ID)
 	}
-	if reserved < r.Rollback.ReservedBytes {
-		err := s.Resize(ctx, r, []zfs.Setting{bytesSetting("refreservation", r.Rollback.ReservedBytes)})
-		if errors.Is(err, zfs.ErrNoSpace) {
-			return fmt.Errorf("volume %s: %w of %s: free up space, and the daemon restores it", r.ID, ErrNotReserved, volume.Size(r.Rollback.ReservedBytes))
-		}
-		if err != nil {
-			return WrapError(err, "restore the reservation of volume %s after its rollback", r.ID)
-		}
-	}
-	return WrapError(s.cfg.ZFS.Inherit(ctx, r.Dataset.Name, volume.PropRollback), "finish the rollback of volume %s", r.ID)
+	return nil
 }
 
 func bytesSetting(name string, bytes int64) zfs.Setting {

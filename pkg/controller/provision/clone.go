@@ -186,7 +186,11 @@ func (c creation) grow(ctx context.Context, r *record.Volume) error {
 		return nil
 	}
 	bytes := max(r.SizeBytes, r.CreatedBytes)
-	if err := c.pools.Resize(ctx, r, class.SizeSettings(r.Params, bytes)); err != nil {
+	list := class.SizeSettings(r.Params, bytes)
+	if !short {
+		list = r.MissingReservation(list) // setting the size again could harm a local pod's filesystem
+	}
+	if err := c.pools.Resize(ctx, r, list); err != nil {
 		return pool.WrapError(err, "grow volume %s", c.id)
 	}
 	r.SizeBytes = bytes

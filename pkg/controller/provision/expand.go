@@ -24,6 +24,7 @@ type ExpandRequest struct {
 
 // Expand grows a volume, even while it is published. It returns the new size and whether the
 // node must also expand the volume. It succeeds if the volume is already large enough.
+// A disk that a local pod has mounted may have to wait: see access.Local.CheckResize.
 //
 // Only an export.Resizer needs an update. The NFS server reports a new quota immediately.
 // LIO reads the zvol's current size each time it needs the size (iblock_get_blocks in
@@ -48,6 +49,9 @@ func (pr *Provisioner) Expand(ctx context.Context, req ExpandRequest) (bytes int
 		if err == nil && req.Capability != nil {
 			err = class.CheckCapability(rec.Params.Protocol, *req.Capability)
 		}
+		if err == nil {
+			err = pr.checkGrowth(rec, req.Size)
+		}
 		if err != nil {
 			return expansion{}, err
 		}
@@ -64,6 +68,14 @@ func (pr *Provisioner) Expand(ctx context.Context, req ExpandRequest) (bytes int
 type expansion struct {
 	bytes  int64
 	onNode bool
+}
+
+// checkGrowth returns an error if the volume would have to grow, but must not.
+func (pr *Provisioner) checkGrowth(r *record.Volume, size volume.Range) error {
+	if bytes, err := r.ExpandedSize(size); err != nil || bytes == r.SizeBytes {
+		return err
+	}
+	return pr.cfg.CheckResize(r)
 }
 
 // expandWithRoom calls expand, and evicts deleted volumes if the expansion needs their space.
@@ -145,6 +157,9 @@ func (pr *Provisioner) undoExpansion(ctx context.Context, r *record.Volume, byte
 		return pool.WrapError(cause, "expand volume %s to %s", r.ID, volume.Size(bytes))
 	}
 	refused := fault.New(fault.Range, "cannot expand volume %s to %s: %w", r.ID, volume.Size(bytes), cause)
+	if bytes == r.SizeBytes && r.DatasetKind() == volume.Disk {
+		return refused // the size is unchanged, and setting it again could harm a local pod's filesystem
+	}
 	if err := pr.pools.Resize(ctx, r, r.SizeBefore()); err != nil {
 		return fault.New(fault.Range, "%w; the rollback also failed: %s; retry the request", refused, err)
 	}

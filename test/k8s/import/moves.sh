@@ -71,6 +71,9 @@ finish-the-imports() {
 a-claim-grows-beyond-its-old-quota() {
   grep -qP "^$(old-dataset shop cache)\tquota\t$((64 << 20))$" before/host
   for name in cache db; do kubectl -n shop patch pvc "$name" -p '{"spec": {"resources": {"requests": {"storage": "128Mi"}}}}' >&2; done
+  stop-pod shop # on Debian 12, a local disk grows only while it is detached
+  await jsonpath='{.spec.capacity.storage}=128Mi' "pv/$(new-volume shop db)"
+  start-shop
   await jsonpath='{.status.capacity.storage}=128Mi' -n shop pvc cache db
   in-pod shop <<<'dd if=/dev/urandom of=/data/cache/large bs=1M count=80 conv=fsync status=none'
   shop-reads

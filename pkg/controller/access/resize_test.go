@@ -1,0 +1,124 @@
+package access_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/test/inprocess/rig"
+)
+
+const oldKernel = "6.1.0-50-amd64"
+
+func (h *host) expand(bytes int64) error {
+	_, _, err := h.Expand(h.T.Context(), provision.ExpandRequest{VolumeID: volumeID, Size: volume.Range{RequiredBytes: bytes}})
+	return err
+}
+
+func TestAMountedDiskGrowsOnlyFromLinux67(t *testing.T) {
+	for release, isSafe := range map[string]bool{
+		"5.14.0-611.5.1.el9_7.x86_64": false, oldKernel: false, "6.6.99": false, "unknown": false,
+		"6.7.0": true, "6.12.117+deb13-amd64": true, "7.0-rc1": true,
+	} {
+		t.Run(release, func(t *testing.T) {
+			h := newHost(t)
+			h.kernel = release
+			h.startPod(volume.ISCSI)
+			rig.Must(t, h.expand(rig.GiB)) // a retry of an earlier expansion changes no size
+			if !isSafe {
+				rig.WantKind(t, h.expand(2*rig.GiB), fault.Precondition, release, "stop its pods")
+				if size := h.Property(dataset, "volsize"); size != fmt.Sprint(rig.GiB) {
+					t.Errorf("the disk has %s bytes", size)
+				}
+				clear(h.pods)
+				h.unpublish()
+			}
+			rig.Must(t, h.expand(2*rig.GiB))
+		})
+	}
+}
+
+func TestADiskWithOnlyAGrantDoesNotGrow(t *testing.T) {
+	h := newHost(t)
+	h.startPod(volume.ISCSI)
+	rig.Must(t, h.Pool.Inherit(t.Context(), dataset, record.PublicationName("worker-a")))
+	rig.WantKind(t, h.expand(2*rig.GiB), fault.Precondition, "stop its pods")
+}
+
+func TestOtherVolumesGrowOnAnOldKernel(t *testing.T) {
+	for name, start := range map[string]func(*host){
+		"dataset": func(h *host) { h.startPod(volume.NFS) },
+		"network": func(h *host) { h.MustPublish(rig.To(h.create(volume.ISCSI), rig.NodeB)) },
+		"raw block": func(h *host) {
+			r := rig.To(h.create(volume.ISCSI), rig.NodeA)
+			r.Capability.Type = volume.Block
+			h.MustPublish(r)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHost(t)
+			start(h)
+			rig.Must(t, h.expand(2*rig.GiB))
+		})
+	}
+}
+
+// sizeWatcher counts the commands that set the size of a zvol. It refuses reservations while the pool is full.
+type sizeWatcher struct {
+	pool.ZFS
+	sizes, refusals atomic.Int32
+	isFull          atomic.Bool
+}
+
+func (w *sizeWatcher) SetAll(ctx context.Context, name string, list []zfs.Setting) error {
+	sets := func(property string) bool {
+		return slices.ContainsFunc(list, func(s zfs.Setting) bool { return s.Name == property })
+	}
+	if sets("volsize") {
+		w.sizes.Add(1)
+	}
+	if sets("refreservation") && w.isFull.Load() {
+		w.refusals.Add(1)
+		return zfs.ErrNoSpace
+	}
+	return w.ZFS.SetAll(ctx, name, list)
+}
+
+func TestTheRepairOfAReservationSetsNoSizeUnderAPod(t *testing.T) {
+	for name, repair := range map[string]func(*host, provision.CreateRequest) error{
+		"expansion": func(h *host, _ provision.CreateRequest) error { return h.expand(rig.GiB) },
+		"clone": func(h *host, r provision.CreateRequest) error {
+			_, err := h.Create(h.T.Context(), r)
+			return err
+		},
+		"rollback": func(h *host, _ provision.CreateRequest) error {
+			mark, err := (&record.RollbackMark{SizeBytes: rig.GiB, ReservedBytes: rig.GiB}).Setting()
+			rig.Must(h.T, errors.Join(err, h.Pool.Set(h.T.Context(), dataset, mark)))
+			return h.Reconcile(h.T.Context())
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := &sizeWatcher{}
+			h := newHost(t, func(c *controller.Config) { w.ZFS, c.ZFS = c.ZFS, w })
+			r := rig.With(rig.With(rig.Request("near", volume.ISCSI), "localAccess", "true"), "thin", "false")
+			r.Source = rig.OfVolume(h.MustCreate(rig.Request("source", volume.ISCSI)).ID)
+			h.MustPublish(rig.To(h.MustCreate(r), rig.NodeA))
+			rig.Must(t, h.Pool.Put(dataset, "refreservation", "0"))
+			w.sizes.Store(0)
+			w.isFull.Store(true)
+			if err := repair(h, r); w.sizes.Load() > 0 || w.refusals.Load() == 0 {
+				t.Errorf("%d commands have set the size, and %d the reservation: %v", w.sizes.Load(), w.refusals.Load(), err)
+			}
+		})
+	}
+}
