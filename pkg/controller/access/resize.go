@@ -14,6 +14,9 @@ import (
 // zvol_os.c). At the next open of the device, Linux then discards the unsynced writes of the filesystem on it, or shuts
 // that filesystem down (disk_check_media_change in block/disk-events.c). Commit 6e57236ed6e0 ended that in Linux 6.7.
 // See https://github.com/openzfs/zfs/issues/18758.
+//
+// Call it before you set refreservation=auto, too. If the pool has no room for that, libzfs sets the old volsize again
+// (zfs_prop_set_list in libzfs_dataset.c). A reservation in bytes is safe.
 func (l *Local) CheckResize(r *record.Volume) error {
 	if l == nil || !l.mayHaveMountedDisk(r) {
 		return nil
@@ -26,7 +29,7 @@ func (l *Local) CheckResize(r *record.Volume) error {
 	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err == nil && (major > 6 || major == 6 && minor >= 7) {
 		return nil
 	}
-	return fault.New(fault.Precondition, "cannot expand volume %s while it is mounted on the storage host, because Linux %s would discard its unsynced writes: "+
+	return fault.New(fault.Precondition, "cannot expand volume %s while it is attached on the storage host, because Linux %s would discard its unsynced writes: "+
 		"stop its pods until it has grown, or use Linux 6.7 or later", r.ID, release)
 }
 

@@ -73,30 +73,36 @@ func TestOtherVolumesGrowOnAnOldKernel(t *testing.T) {
 	}
 }
 
-// sizeWatcher counts the commands that set the size of a zvol. It refuses reservations while the pool is full.
-type sizeWatcher struct {
+// fullPool refuses all settings once it is full, and counts those that would set the size of a zvol.
+type fullPool struct {
 	pool.ZFS
-	sizes, refusals atomic.Int32
-	isFull          atomic.Bool
+	isFull atomic.Bool
+	sizes  atomic.Int32
 }
 
-func (w *sizeWatcher) SetAll(ctx context.Context, name string, list []zfs.Setting) error {
-	sets := func(property string) bool {
-		return slices.ContainsFunc(list, func(s zfs.Setting) bool { return s.Name == property })
+func (p *fullPool) SetAll(ctx context.Context, name string, list []zfs.Setting) error {
+	if !p.isFull.Load() {
+		return p.ZFS.SetAll(ctx, name, list)
 	}
-	if sets("volsize") {
-		w.sizes.Add(1)
+	if slices.ContainsFunc(list, func(s zfs.Setting) bool { return s.Name == "volsize" || s.Value == "auto" }) {
+		p.sizes.Add(1)
 	}
-	if sets("refreservation") && w.isFull.Load() {
-		w.refusals.Add(1)
-		return zfs.ErrNoSpace
-	}
-	return w.ZFS.SetAll(ctx, name, list)
+	return zfs.ErrNoSpace
 }
 
 func TestTheRepairOfAReservationSetsNoSizeUnderAPod(t *testing.T) {
 	for name, repair := range map[string]func(*host, provision.CreateRequest) error{
 		"expansion": func(h *host, _ provision.CreateRequest) error { return h.expand(rig.GiB) },
+		"repeated expansion": func(h *host, _ provision.CreateRequest) error {
+			rig.Must(h.T, h.Pool.Put(dataset, "refreservation", fmt.Sprint(rig.GiB)))
+			rig.Must(h.T, h.expand(rig.GiB))
+			return nil
+		},
+		"larger claim": func(h *host, _ provision.CreateRequest) error {
+			size := fmt.Sprint(2 * rig.GiB)
+			rig.Must(h.T, errors.Join(h.Pool.Put(dataset, "volsize", size), h.Pool.Put(dataset, "refreservation", size)))
+			return h.expand(2*rig.GiB - 1) // stores only the claim's size
+		},
 		"clone": func(h *host, r provision.CreateRequest) error {
 			_, err := h.Create(h.T.Context(), r)
 			return err
@@ -108,16 +114,15 @@ func TestTheRepairOfAReservationSetsNoSizeUnderAPod(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := &sizeWatcher{}
+			w := &fullPool{}
 			h := newHost(t, func(c *controller.Config) { w.ZFS, c.ZFS = c.ZFS, w })
 			r := rig.With(rig.With(rig.Request("near", volume.ISCSI), "localAccess", "true"), "thin", "false")
 			r.Source = rig.OfVolume(h.MustCreate(rig.Request("source", volume.ISCSI)).ID)
 			h.MustPublish(rig.To(h.MustCreate(r), rig.NodeA))
 			rig.Must(t, h.Pool.Put(dataset, "refreservation", "0"))
-			w.sizes.Store(0)
 			w.isFull.Store(true)
-			if err := repair(h, r); w.sizes.Load() > 0 || w.refusals.Load() == 0 {
-				t.Errorf("%d commands have set the size, and %d the reservation: %v", w.sizes.Load(), w.refusals.Load(), err)
+			if err := repair(h, r); w.sizes.Load() > 0 {
+				t.Errorf("%d commands have set the size: %v", w.sizes.Load(), err)
 			}
 		})
 	}

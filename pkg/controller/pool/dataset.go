@@ -115,11 +115,19 @@ func (s *Set) Resize(ctx context.Context, r *record.Volume, list []zfs.Setting) 
 func (s *Set) ReserveAgain(ctx context.Context, r *record.Volume, finalName string) (warning string, err error) {
 	for _, reserve := range r.MissingReservation(class.SizeSettings(r.Params, r.SizeBytes)) {
 		if err := s.Resize(ctx, r, []zfs.Setting{reserve}); errors.Is(err, zfs.ErrNoSpace) {
-			return fmt.Sprintf("the pool has no room for the reservation of volume %s: free up space and run `zfs set %s=%s %s`",
-				r.ID, reserve.Name, reserve.Value, finalName), nil
+			return fmt.Sprintf("the pool has no room for the reservation of volume %s: %s", r.ID, ReserveRemedy(reserve, finalName)), nil
 		} else if err != nil {
 			return "", WrapError(err, "reserve the space of volume %s", r.ID)
 		}
 	}
 	return "", nil
+}
+
+// ReserveRemedy returns the steps by which an administrator sets a missing reservation.
+func ReserveRemedy(reserve zfs.Setting, dataset string) string {
+	remedy := fmt.Sprintf("free up space and run `zfs set %s=%s %s`", reserve.Name, reserve.Value, dataset)
+	if reserve.Value == "auto" { // see access.Local.CheckResize
+		remedy += ", but not while a pod uses the volume with local access"
+	}
+	return remedy
 }

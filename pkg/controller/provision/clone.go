@@ -185,12 +185,11 @@ func (c creation) grow(ctx context.Context, r *record.Volume) error {
 	if c.from == nil || !short && !unreserved {
 		return nil
 	}
-	bytes := max(r.SizeBytes, r.CreatedBytes)
-	list := class.SizeSettings(r.Params, bytes)
-	if !short {
-		list = r.MissingReservation(list) // setting the size again could harm a local pod's filesystem
+	if err := c.cfg.CheckResize(r); err != nil {
+		return fault.New(fault.Unavailable, "%w", err) // a final error would claim that the volume does not exist
 	}
-	if err := c.pools.Resize(ctx, r, list); err != nil {
+	bytes := max(r.SizeBytes, r.CreatedBytes)
+	if err := c.pools.Resize(ctx, r, class.SizeSettings(r.Params, bytes)); err != nil {
 		return pool.WrapError(err, "grow volume %s", c.id)
 	}
 	r.SizeBytes = bytes

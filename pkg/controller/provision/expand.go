@@ -70,9 +70,10 @@ type expansion struct {
 	onNode bool
 }
 
-// checkGrowth returns an error if the volume would have to grow, but must not.
+// checkGrowth returns an error if the volume or its reservation would have to grow, but must not.
 func (pr *Provisioner) checkGrowth(r *record.Volume, size volume.Range) error {
-	if bytes, err := r.ExpandedSize(size); err != nil || bytes == r.SizeBytes {
+	isReserved := r.Params.Thin || r.Dataset.Bytes("refreservation") >= r.SizeBytes
+	if bytes, err := r.ExpandedSize(size); err != nil || bytes == r.SizeBytes && isReserved {
 		return err
 	}
 	return pr.cfg.CheckResize(r)
@@ -117,6 +118,9 @@ func (pr *Provisioner) expand(ctx context.Context, r *record.Volume, parent zfs.
 	list := class.SizeSettings(r.Params, bytes)
 	if bytes == r.SizeBytes {
 		list = r.MissingReservation(list)
+		if pr.cfg.CheckResize(r) != nil {
+			list = nil // checkGrowth has found a reservation, and computing it again is not safe now
+		}
 	}
 	if list, err = r.ExpandedClaims(size.RequiredBytes, bytes).AppendTo(list); err != nil {
 		return 0, err

@@ -94,6 +94,6 @@ func (b *Bin) reserveAgain(ctx context.Context, p *pool.Pool, r *record.Volume, 
 		return "", nil
 	}
 	err = errors.Join(err, b.cfg.ZFS.Set(ctx, r.Dataset.Name, zfs.Setting{Name: "refreservation", Value: "none"}))
-	return fmt.Sprintf("the reservation of volume %s would evict a deleted volume with rebind or the snapshot of a rebind: free up space and run `zfs set refreservation=%s %s`", r.ID, missing[0].Value, finalName),
+	return fmt.Sprintf("the reservation of volume %s would evict a deleted volume with rebind or the snapshot of a rebind: %s", r.ID, pool.ReserveRemedy(missing[0], finalName)),
 		pool.WrapError(err, "reserve the space of volume %s", r.ID)
 }
