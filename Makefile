@@ -156,7 +156,7 @@ test-trixie: export TARN_IMAGE := trixie
 test-trixie: guest machines ## [35 min] Run the VM tests on Debian 13 instead of Debian 12
 
 .PHONY: outage
-outage: build-tools ## [15 min] Reboot a host with encrypted volumes, and cut a node off from one of its two hosts
+outage: build-tools ## [6 min] Reboot a host with encrypted volumes, and cut a node off from one of its two hosts
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^Test(Pair|DeadServer)$$/EncryptedReboot' ./test/system/outage
 
 .PHONY: move

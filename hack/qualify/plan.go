@@ -8,7 +8,7 @@ var pieces = []piece{
 	goTests("bare", 16, "bare", "TestNFSNeedsNoPackage", "TestConformanceV0", "TestSanityV1", "TestGuestWithoutShellTools", "TestMoveOnABareNode", "TestLocalOnlyHostNeedsOnlyZFS",
 		"TestCheckPasses", "TestTheWayFromTrueNAS", "TestGuestDeadServerWithoutShellTools", "TestGuestMountsMatchThoseOfTheHostsProgram", "TestGuestMountsMatchThoseOfTheHostsPrograms").
 		in("test/bare pkg/mount pkg/attach/nfs pkg/node test/system/move"),
-	goTests("outage", unmeasured, "outage", "TestDeadServer", "TestPair/EncryptedReboot").in("test/system/outage"),
+	goTests("outage", 6, "outage", "TestDeadServer", "TestPair/EncryptedReboot").in("test/system/outage"),
 	whole("move", 6, "move TARN_MOVES=2", "TestMove", "Neighbours CallsAfterAMove NodeRestart DirectoryDown RecoveredLocks Planned PowerLoss CalledOff Records").
 		in("test/system/move").core("a pool moves by hand without losing a write"),
 
@@ -22,12 +22,12 @@ var pieces = []piece{
 	whole("failover-upgrade", 18, "failover DISKS=Upgrade", "TestFailoverWithUpgrade", "Packages Joined Split Switch Records").in(failoverTests).alone(),
 
 	// Debian 12's OpenZFS must not send encrypted volumes.
-	selected("migrate", 10, "migrate TARN_MOVES=1", "TestMigrate", "Obstacles ThereAndBack Interruptions Records Promotion").
+	selected("migrate", 12, "migrate TARN_MOVES=1", "TestMigrate", "Obstacles ThereAndBack Interruptions Records Promotion").
 		in(replicaTests).on("trixie").core("a migration loses no write, and old mounts cannot write after a promotion"),
 	whole("standby", 4, "standby", "TestStandby", "Upgrade Vanished Downgrade Damaged NewDisks Reinstalled LostHost").
 		in(replicaTests).core("a standby keeps what its source has lost"),
-	long("replica-scenarios", unmeasured, "pkg/replica", "ScenariosOnZFS FullPoolsOnZFS").on("trixie"),
-	long("replica-reports", unmeasured, "pkg/replica", "BadSectorsOnZFS DeletedLargeBlocksOnZFS LargerSectorsOnZFS MissingFeatureAndAltrootOnZFS HeldSpaceOfAThickDiskOnZFS "+
+	long("replica-scenarios", 13, "pkg/replica", "ScenariosOnZFS FullPoolsOnZFS").on("trixie"),
+	long("replica-reports", 10, "pkg/replica", "BadSectorsOnZFS DeletedLargeBlocksOnZFS LargerSectorsOnZFS MissingFeatureAndAltrootOnZFS HeldSpaceOfAThickDiskOnZFS "+
 		"StackedDevicesOnZFS ReportOfARaisedRecordSize ReportOfARefusedProperty ReportOfAQuotaThatSnapshotsFill ReportOfAReusedSnapshotName ReportOfAPromotedClone "+
 		"ReportOfALongProperty ReportOfABackupThatReadsTheStandby ReportOfAMountedStandby ReportOfATemporaryProperty ReportOfADiskWithLargeBlocks "+
 		"MistakeOfAMountPointOnTheStandby MistakesOfACleanup"),
@@ -59,7 +59,7 @@ var pieces = []piece{
 		core("an interrupted or damaged backup never counts"),
 	backups("backup-room", 9, "RoomForRestores RoomForCopies RoomForASlowBackup RoomOnAnEmptyPool").
 		core("no restore, copy or backup fills a pool"),
-	backups("backup-targets", unmeasured, "DoubtfulSetup ZoneWithoutFiles SlowUploadDelaysNoOtherVolume UnfinishedUploadOutlastsThePrune HostsShareARepository "+
+	backups("backup-targets", 8, "DoubtfulSetup ZoneWithoutFiles SlowUploadDelaysNoOtherVolume UnfinishedUploadOutlastsThePrune HostsShareARepository "+
 		"ScheduleNamesTheSnapshotsThatHoldTheSpace ForgetMakesRoomInAFullTarget"),
 	backups("backup-schedules", 4, "ScheduleOfTrashAndClones ScheduleAtTheHeadroom Eviction Takeover").
 		core("scheduled snapshots yield their space to running pods"),
@@ -67,7 +67,7 @@ var pieces = []piece{
 		on("trixie").core("an incremental backup of a disk equals its snapshot"),
 	// On Debian 12, the history of an encrypted disk tests the fallback to images.
 	backups("backup-segments-older", unmeasured, "SegmentHistories SegmentsByTheManual SegmentsFallBack SegmentsAfterAForcedReceive SegmentsWithTheReleasedVersion"),
-	backups("backup-segments-features", unmeasured, "SegmentsWithFeatures").on("trixie"),
+	backups("backup-segments-features", 11, "SegmentsWithFeatures").on("trixie"),
 	backups("backup-postgres", 3, "PostgresOnNFS PostgresOnExt4"),
 	whole("backup-hosts", 8, "backup-hosts HOSTS=TwoHosts", "TestBackupsWithTwoHosts", "Router Standby Promotion Migration").
 		in("test/system/backup").core("backups follow the promoted copy"),
@@ -81,10 +81,10 @@ var pieces = []piece{
 	whole("nvme-failover", 17, "nvme SCENARIOS=Failover", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss UnsyncedWrite Records").in(failoverTests).alone(),
 	whole("links", 14, "nvme SCENARIOS=Links TARN_CUTS=2", "TestLinks", "EachLink LatePath Expansion BothLinks Move Records NoPath").
 		in(pathTests).on("trixie").core("iSCSI and NVMe disks lose no write with their links"),
-	long("nvme-paths", unmeasured, "pkg/attach/nvme", "GuestALatePathTakesOverACutLink GuestIOWaitsForTheOutageAndTheDiskSurvivesIt GuestASeveredDiskIsReplacedOnlyAfterItsUnmount "+
+	long("nvme-paths", 2, "pkg/attach/nvme", "GuestALatePathTakesOverACutLink GuestIOWaitsForTheOutageAndTheDiskSurvivesIt GuestASeveredDiskIsReplacedOnlyAfterItsUnmount "+
 		"GuestChurnConfusesNoDisks GuestATenantsLogicalVolumeEndsWithItsDisk GuestTheSpareOutlastsAMissingNamespace GuestCallsRightAfterACutAreShort "+
 		"GuestKeysAreUsedOrRefused").on("trixie"),
-	long("nvme-keys", unmeasured, "pkg/export/nvmet", "GuestAuthentication").on("trixie"),
+	long("nvme-keys", 1, "pkg/export/nvmet", "GuestAuthentication").on("trixie"),
 	long("iscsi-paths", unmeasured, "pkg/attach/iscsi", "GuestSessionOutlastsRefusals GuestSessionFollowsUnderMultipath GuestPathsOutlastEachLink GuestPathsGrowRightAfterAnOutage "+
 		"GuestPathsWaitForTheOutage GuestPathsFollowTheirPool GuestPathsStayReadOnlyAndLeaveOtherDisks GuestPathsNameTheBlacklist GuestCallsRightAfterACutAreShort"),
 	whole("multipath-migration", 5, "multipath SCENARIOS=Migration", "TestMultipathInAMigration", "There BackOnOneLink Records").in(pathTests),
@@ -95,19 +95,19 @@ var pieces = []piece{
 	cluster("k8s-local", 23).core("a local volume never has two writers, even with a frozen kubelet"),
 	cluster("k8s-move", 14),
 	cluster("k8s-router", 70),
-	cluster("k8s-join", 40),
+	cluster("k8s-join", 19),
 	cluster("k8s-backup", 6),
-	cluster("k8s-plugin", 21).in("cmd/kubectl-tarn"),
+	cluster("k8s-plugin", 14).in("cmd/kubectl-tarn"),
 	cluster("k8s-manual", 20).in("cmd/kubectl-tarn"),
 	// The plugin misses the heartbeats of a starved guest.
 	cluster("k8s-import", 43).only("Moves").in("cmd/kubectl-tarn").byHand().alone(),
 	cluster("k8s-import", unmeasured).only("Kills").in("cmd/kubectl-tarn").byHand().alone(),
 	cluster("k8s-nvme", 21),
 
-	long("volumes", unmeasured, "test/e2e", "BackupOfAllVolumes EncryptedSnapshotsAndClones EncryptedVolumesWithAMisbehavingKMS RollbackOfRekeyedVolumesWithoutDaemon "+
+	long("volumes", 8, "test/e2e", "BackupOfAllVolumes EncryptedSnapshotsAndClones EncryptedVolumesWithAMisbehavingKMS RollbackOfRekeyedVolumesWithoutDaemon "+
 		"RollbackIsFinishedAfterACrash RollbackRefusesUsersOnTheHost RollbackWithoutSpace TopFollowsEncryptedVolumesThroughTheTrash TopFollowsReusedIDs"),
-	long("cases", unmeasured, "test/cases", "EmptyNVMeVolumesAreCheapAndHaveNoStripes TheManualsFilterLetsLVMUseARawNVMeVolume OnlyDisksCanMapUserIDs OnePoolOfTwoFails"),
-	long("nfs-groups", unmeasured, "pkg/command/setup", "GuestMountedClientGetsItsGroupsAfterTheFix"),
+	long("cases", 1, "test/cases", "EmptyNVMeVolumesAreCheapAndHaveNoStripes TheManualsFilterLetsLVMUseARawNVMeVolume OnlyDisksCanMapUserIDs OnePoolOfTwoFails"),
+	long("nfs-groups", 1, "pkg/command/setup", "GuestMountedClientGetsItsGroupsAfterTheFix"),
 	long("power-losses", unmeasured, "test/faults/steps", "PowerLossAtEachStep"),
 	whole("faults", 42, "faults-sample", "TestEachStepInGuest", "nfs iscsi-ext4 iscsi-block iscsi-secrets nfs-encrypted iscsi-encrypted").in("test/faults/steps"),
 }
