@@ -34,7 +34,7 @@ var pieces = []piece{
 
 	// Only Debian 13 can expand a mounted local disk, and map the IDs of a dataset.
 	long("local-suites", 33, "test/sanity/local", "LocalConformanceV0 LocalSanityV1").on("trixie"),
-	long("local-features", unmeasured, "test/e2e", "LocalVolumeCanBeIDMapped LocalVolumeKeepsItsFeatures").on("trixie"),
+	long("local-features", 3, "test/e2e", "LocalVolumeCanBeIDMapped LocalVolumeKeepsItsFeatures").on("trixie"),
 	goTests("local", 19, "local SCENARIOS=PowerLoss|Access", "TestLocalPowerLoss",
 		"TestLocalAccess/OlderNode", "TestLocalAccess/OlderController", "TestLocalAccess/Migration", "TestLocalAccess/Promotion").
 		in(replicaTests + " test/system/outage").core("a local pod loses no synced write, and cannot write to a demoted copy"),
@@ -66,7 +66,7 @@ var pieces = []piece{
 	backups("backup-segments", 18, "SegmentHistories SegmentAudit").
 		on("trixie").core("an incremental backup of a disk equals its snapshot"),
 	// On Debian 12, the history of an encrypted disk tests the fallback to images.
-	backups("backup-segments-older", unmeasured, "SegmentHistories SegmentsByTheManual SegmentsFallBack SegmentsAfterAForcedReceive SegmentsWithTheReleasedVersion"),
+	backups("backup-segments-older", 9, "SegmentHistories SegmentsByTheManual SegmentsFallBack SegmentsAfterAForcedReceive SegmentsWithTheReleasedVersion"),
 	backups("backup-segments-features", 11, "SegmentsWithFeatures").on("trixie"),
 	backups("backup-postgres", 3, "PostgresOnNFS PostgresOnExt4"),
 	whole("backup-hosts", 8, "backup-hosts HOSTS=TwoHosts", "TestBackupsWithTwoHosts", "Router Standby Promotion Migration").
@@ -85,7 +85,7 @@ var pieces = []piece{
 		"GuestChurnConfusesNoDisks GuestATenantsLogicalVolumeEndsWithItsDisk GuestTheSpareOutlastsAMissingNamespace GuestCallsRightAfterACutAreShort "+
 		"GuestKeysAreUsedOrRefused").on("trixie"),
 	long("nvme-keys", 1, "pkg/export/nvmet", "GuestAuthentication").on("trixie"),
-	long("iscsi-paths", unmeasured, "pkg/attach/iscsi", "GuestSessionOutlastsRefusals GuestSessionFollowsUnderMultipath GuestPathsOutlastEachLink GuestPathsGrowRightAfterAnOutage "+
+	long("iscsi-paths", 10, "pkg/attach/iscsi", "GuestSessionOutlastsRefusals GuestSessionFollowsUnderMultipath GuestPathsOutlastEachLink GuestPathsGrowRightAfterAnOutage "+
 		"GuestPathsWaitForTheOutage GuestPathsFollowTheirPool GuestPathsStayReadOnlyAndLeaveOtherDisks GuestPathsNameTheBlacklist GuestCallsRightAfterACutAreShort"),
 	whole("multipath-migration", 5, "multipath SCENARIOS=Migration", "TestMultipathInAMigration", "There BackOnOneLink Records").in(pathTests),
 	whole("multipath-failover", 17, "multipath SCENARIOS=Failover", "TestMultipathInAFailover", "PlannedMove PowerLoss Records").in(pathTests).alone(),
@@ -108,7 +108,7 @@ var pieces = []piece{
 		"RollbackIsFinishedAfterACrash RollbackRefusesUsersOnTheHost RollbackWithoutSpace TopFollowsEncryptedVolumesThroughTheTrash TopFollowsReusedIDs"),
 	long("cases", 1, "test/cases", "EmptyNVMeVolumesAreCheapAndHaveNoStripes TheManualsFilterLetsLVMUseARawNVMeVolume OnlyDisksCanMapUserIDs OnePoolOfTwoFails"),
 	long("nfs-groups", 1, "pkg/command/setup", "GuestMountedClientGetsItsGroupsAfterTheFix"),
-	long("power-losses", unmeasured, "test/faults/steps", "PowerLossAtEachStep"),
+	long("power-losses", 12, "test/faults/steps", "PowerLossAtEachStep"),
 	whole("faults", 42, "faults-sample", "TestEachStepInGuest", "nfs iscsi-ext4 iscsi-block iscsi-secrets nfs-encrypted iscsi-encrypted").in("test/faults/steps"),
 }
 
