@@ -140,7 +140,7 @@ func New(cfg Config) (*Service, error) {
 	s.guard = room.New(room.Config{ZFS: cfg.ZFS, Host: cfg.Host, Operation: cfg.Operation, Log: cfg.Log}, s.pools, s.bin)
 	s.provisioner = provision.New(provision.Config{
 		ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Operation: cfg.Operation, Log: cfg.Log,
-		CheckResize: s.publisher.Local().CheckResize, ResizeExport: s.publisher.ResizeExport,
+		ResizeExport: s.publisher.ResizeExport,
 	}, s.pools, s.rules, s.keys, s.destroyer, s.bin, s.snapshots, s.guard)
 	s.registry = reassign.New(cfg.ZFS, s.pools, s.rules, s.publisher, s.destroyer, s.bin, s.provisioner)
 	s.advisor = offer.New(offer.Config{ZFS: cfg.ZFS, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Log: cfg.Log}, s.pools, s.publisher, s.bin)
@@ -167,7 +167,7 @@ func (s *Service) newPools(heartbeat *op.Heartbeat) (*pool.Set, error) {
 	return pool.NewSet(cfg.Pools, pool.Options{
 		Driver: cfg.Driver, RetiredPools: cfg.RetiredPools, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, Replicates: cfg.Replicates,
 		Operation: cfg.Operation, LockDir: cfg.LockDir, Instance: cfg.Instance, Heartbeat: heartbeat, Log: cfg.Log,
-		MountsVolumes: slices.ContainsFunc(volume.Filesystem.Protocols(), isEnabled),
+		MountsVolumes: slices.ContainsFunc(volume.Filesystem.Protocols(), isEnabled), CheckResize: cfg.Local.CheckResize,
 		// The publisher is built after the pools, so these functions look it up when they run.
 		OnOpen: func(ctx context.Context, p *pool.Pool, parent zfs.Dataset) {
 			s.publisher.AdmitMasterKey(ctx, p, parent)

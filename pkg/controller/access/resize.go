@@ -14,9 +14,6 @@ import (
 // zvol_os.c). At the next open of the device, Linux then discards the unsynced writes of the filesystem on it, or shuts
 // that filesystem down (disk_check_media_change in block/disk-events.c). Commit 6e57236ed6e0 ended that in Linux 6.7.
 // See https://github.com/openzfs/zfs/issues/18758.
-//
-// Call it before you set refreservation=auto, too. If the pool has no room for that, libzfs sets the old volsize again
-// (zfs_prop_set_list in libzfs_dataset.c). A reservation in bytes is safe.
 func (l *Local) CheckResize(r *record.Volume) error {
 	if l == nil || !l.mayHaveMountedDisk(r) {
 		return nil

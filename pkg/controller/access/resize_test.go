@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
@@ -92,7 +93,10 @@ func (p *fullPool) SetAll(ctx context.Context, name string, list []zfs.Setting) 
 
 func TestTheRepairOfAReservationSetsNoSizeUnderAPod(t *testing.T) {
 	for name, repair := range map[string]func(*host, provision.CreateRequest) error{
-		"expansion": func(h *host, _ provision.CreateRequest) error { return h.expand(rig.GiB) },
+		"expansion": func(h *host, _ provision.CreateRequest) error {
+			rig.WantKind(h.T, h.expand(rig.GiB), fault.Precondition, "stop its pods")
+			return nil
+		},
 		"repeated expansion": func(h *host, _ provision.CreateRequest) error {
 			rig.Must(h.T, h.Pool.Put(dataset, "refreservation", fmt.Sprint(rig.GiB)))
 			rig.Must(h.T, h.expand(rig.GiB))
@@ -105,13 +109,10 @@ func TestTheRepairOfAReservationSetsNoSizeUnderAPod(t *testing.T) {
 		},
 		"clone": func(h *host, r provision.CreateRequest) error {
 			_, err := h.Create(h.T.Context(), r)
-			return err
+			rig.WantKind(h.T, err, fault.Unavailable, "stop its pods")
+			return nil
 		},
-		"rollback": func(h *host, _ provision.CreateRequest) error {
-			mark, err := (&record.RollbackMark{SizeBytes: rig.GiB, ReservedBytes: rig.GiB}).Setting()
-			rig.Must(h.T, errors.Join(err, h.Pool.Set(h.T.Context(), dataset, mark)))
-			return h.Reconcile(h.T.Context())
-		},
+		"rollback": func(h *host, _ provision.CreateRequest) error { return h.finishRollback(rig.GiB) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := &fullPool{}
@@ -125,5 +126,54 @@ func TestTheRepairOfAReservationSetsNoSizeUnderAPod(t *testing.T) {
 				t.Errorf("%d commands have set the size: %v", w.sizes.Load(), err)
 			}
 		})
+	}
+}
+
+// finishRollback marks a rollback as interrupted, and lets the reconcile restore the size and the reservation.
+func (h *host) finishRollback(bytes int64) error {
+	mark, err := (&record.RollbackMark{SizeBytes: bytes, ReservedBytes: bytes}).Setting()
+	rig.Must(h.T, errors.Join(err, h.Pool.Set(h.T.Context(), dataset, mark)))
+	return h.Reconcile(h.T.Context())
+}
+
+func TestARollbackGetsItsReservationBackUnderAPod(t *testing.T) {
+	h := newHost(t)
+	h.startPod(volume.ISCSI)
+	rig.Must(t, h.Pool.Put(dataset, "refreservation", "0"))
+	rig.Must(t, h.finishRollback(rig.GiB))
+	if reserved := h.Property(dataset, "refreservation"); reserved != fmt.Sprint(rig.GiB) {
+		t.Errorf("the disk has reserved %s bytes", reserved)
+	}
+}
+
+func TestARollbackWaitsForAPodWithOnlyAGrant(t *testing.T) {
+	h := newHost(t)
+	h.startPod(volume.ISCSI)
+	rig.Must(t, h.Pool.Inherit(t.Context(), dataset, record.PublicationName("worker-a")))
+	err := h.finishRollback(2 * rig.GiB)
+	if size := h.Property(dataset, "volsize"); size != fmt.Sprint(rig.GiB) {
+		t.Errorf("the disk has %s bytes under the pod: %v", size, err)
+	}
+	clear(h.pods)
+	h.unpublish()
+	err = h.Reconcile(t.Context())
+	if size := h.Property(dataset, "volsize"); size != fmt.Sprint(2*rig.GiB) {
+		t.Errorf("the disk has %s bytes after the pod: %v", size, err)
+	}
+}
+
+func TestARollbackRegrowsADiskWithAnUnusedGrant(t *testing.T) {
+	h := newHost(t)
+	v := h.create(volume.ISCSI)
+	h.MustSnapshot("small", v.ID)
+	rig.Must(t, h.expand(2*rig.GiB))
+	h.MustPublish(rig.To(v, rig.NodeA))
+	rig.Must(t, h.Pool.Inherit(t.Context(), dataset, record.PublicationName("worker-a")))
+	proposal, err := h.Reverter().Plan(t.Context(), rollback.Target{VolumeID: volumeID, Snapshot: "small"})
+	rig.Must(t, err)
+	plan, err := h.Reverter().Apply(t.Context(), proposal.Plan.Request(false))
+	rig.Must(t, err)
+	if size := h.Property(dataset, "volsize"); size != fmt.Sprint(2*rig.GiB) {
+		t.Errorf("the disk has %s bytes: %q", size, plan.Warnings)
 	}
 }

@@ -3,11 +3,9 @@ package pool
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -103,31 +101,4 @@ func (s *Set) RestoreProperties(ctx context.Context, r *record.Volume, list []zf
 		errs = append(errs, s.cfg.ZFS.SetAll(ctx, r.Dataset.Name, before))
 	}
 	return errors.Join(errs...)
-}
-
-// Resize sets the size properties of a volume. It retries while the dataset is busy.
-func (s *Set) Resize(ctx context.Context, r *record.Volume, list []zfs.Setting) error {
-	return RetryBusy(ctx, r.ID, func() error { return s.cfg.ZFS.SetAll(ctx, r.Dataset.Name, list) })
-}
-
-// ReserveAgain gives a thick volume its reservation back. If the pool has no room, it returns a
-// warning with the command for the dataset's final name.
-func (s *Set) ReserveAgain(ctx context.Context, r *record.Volume, finalName string) (warning string, err error) {
-	for _, reserve := range r.MissingReservation(class.SizeSettings(r.Params, r.SizeBytes)) {
-		if err := s.Resize(ctx, r, []zfs.Setting{reserve}); errors.Is(err, zfs.ErrNoSpace) {
-			return fmt.Sprintf("the pool has no room for the reservation of volume %s: %s", r.ID, ReserveRemedy(reserve, finalName)), nil
-		} else if err != nil {
-			return "", WrapError(err, "reserve the space of volume %s", r.ID)
-		}
-	}
-	return "", nil
-}
-
-// ReserveRemedy returns the steps by which an administrator sets a missing reservation.
-func ReserveRemedy(reserve zfs.Setting, dataset string) string {
-	remedy := fmt.Sprintf("free up space and run `zfs set %s=%s %s`", reserve.Name, reserve.Value, dataset)
-	if reserve.Value == "auto" { // see access.Local.CheckResize
-		remedy += ", but not while a pod uses the volume with local access"
-	}
-	return remedy
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -26,12 +27,8 @@ func (s *Set) Regrow(ctx context.Context, r *record.Volume) error {
 	if err != nil {
 		return WrapError(err, "read volume %s", r.ID)
 	}
-	// The size was restored before any local publication. Setting it again could discard the pod's unsynced
-	// writes: see access.Local.CheckResize.
-	if r.LocalNode() == "" {
-		if err := s.restoreSize(ctx, r, d); err != nil {
-			return err
-		}
+	if err := s.restoreSize(ctx, r, d); err != nil {
+		return err
 	}
 	if d.Bytes("refreservation") < r.Rollback.ReservedBytes {
 		err := s.Resize(ctx, r, []zfs.Setting{bytesSetting("refreservation", r.Rollback.ReservedBytes)})
@@ -54,10 +51,11 @@ func (s *Set) restoreSize(ctx context.Context, r *record.Volume, d zfs.Dataset) 
 	if reserved > 0 {
 		list = append(list, bytesSetting("refreservation", reserved)) // zfs(8) might otherwise raise it, and fail in a full pool
 	}
-	if err := s.Resize(ctx, r, list); err != nil && (size > d.Bytes("volsize") || !errors.Is(err, zfs.ErrNoSpace)) {
-		return WrapError(err, "restore the size of volume %s after its rollback", r.ID)
+	err := s.Resize(ctx, r, list)
+	if size == d.Bytes("volsize") && (errors.Is(err, zfs.ErrNoSpace) || errors.Is(err, fault.Precondition)) {
+		return nil // the size is right, so neither a full pool nor a local pod is a reason to fail
 	}
-	return nil
+	return WrapError(err, "restore the size of volume %s after its rollback", r.ID)
 }
 
 func bytesSetting(name string, bytes int64) zfs.Setting {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -40,6 +41,8 @@ type Options struct {
 	Heartbeat *op.Heartbeat
 	Log       logrus.FieldLogger
 
+	// CheckResize returns fault.Precondition if a zvol must keep its size for now.
+	CheckResize func(r *record.Volume) error
 	// OnOpen is called with the parent dataset whenever a pool is opened.
 	OnOpen func(ctx context.Context, p *Pool, parent zfs.Dataset)
 	// LiveClients returns the clients whose state must survive when a busy filesystem is released.

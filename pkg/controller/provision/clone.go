@@ -185,11 +185,10 @@ func (c creation) grow(ctx context.Context, r *record.Volume) error {
 	if c.from == nil || !short && !unreserved {
 		return nil
 	}
-	if err := c.cfg.CheckResize(r); err != nil {
-		return fault.New(fault.Unavailable, "%w", err) // a final error would claim that the volume does not exist
-	}
 	bytes := max(r.SizeBytes, r.CreatedBytes)
-	if err := c.pools.Resize(ctx, r, class.SizeSettings(r.Params, bytes)); err != nil {
+	if err := c.pools.Resize(ctx, r, class.SizeSettings(r.Params, bytes)); errors.Is(err, fault.Precondition) {
+		return fault.New(fault.Unavailable, "%w", err) // a final error would claim that the volume does not exist
+	} else if err != nil {
 		return pool.WrapError(err, "grow volume %s", c.id)
 	}
 	r.SizeBytes = bytes

@@ -71,12 +71,13 @@ type expansion struct {
 }
 
 // checkGrowth returns an error if the volume or its reservation would have to grow, but must not.
+// It runs first, so that a refused expansion evicts nothing from the trash.
 func (pr *Provisioner) checkGrowth(r *record.Volume, size volume.Range) error {
 	isReserved := r.Params.Thin || r.Dataset.Bytes("refreservation") >= r.SizeBytes
 	if bytes, err := r.ExpandedSize(size); err != nil || bytes == r.SizeBytes && isReserved {
 		return err
 	}
-	return pr.cfg.CheckResize(r)
+	return pr.pools.CheckResize(r)
 }
 
 // expandWithRoom calls expand, and evicts deleted volumes if the expansion needs their space.
@@ -118,7 +119,7 @@ func (pr *Provisioner) expand(ctx context.Context, r *record.Volume, parent zfs.
 	list := class.SizeSettings(r.Params, bytes)
 	if bytes == r.SizeBytes {
 		list = r.MissingReservation(list)
-		if pr.cfg.CheckResize(r) != nil {
+		if pr.pools.CheckResize(r) != nil {
 			list = nil // checkGrowth has found a reservation, and computing it again is not safe now
 		}
 	}
@@ -162,7 +163,7 @@ func (pr *Provisioner) undoExpansion(ctx context.Context, r *record.Volume, byte
 	}
 	refused := fault.New(fault.Range, "cannot expand volume %s to %s: %w", r.ID, volume.Size(bytes), cause)
 	if bytes == r.SizeBytes && r.DatasetKind() == volume.Disk {
-		return refused // the size is unchanged, and setting it again could harm a local pod's filesystem
+		return refused // the size is unchanged
 	}
 	if err := pr.pools.Resize(ctx, r, r.SizeBefore()); err != nil {
 		return fault.New(fault.Range, "%w; the rollback also failed: %s; retry the request", refused, err)

@@ -27,8 +27,6 @@ type Config struct {
 	KMS kms.Clients
 	// BackupTargets names the targets that the parameter backup can select.
 	BackupTargets []string
-	// CheckResize returns an error if a volume must keep its size for now.
-	CheckResize func(r *record.Volume) error
 	// ResizeExport updates the export of an expanded volume.
 	ResizeExport func(ctx context.Context, r *record.Volume, sizeBytes int64) error
 	// Operation is the timeout of a call that changes a pool or an export.

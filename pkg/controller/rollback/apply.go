@@ -94,7 +94,7 @@ func (rv *Reverter) Apply(ctx context.Context, req Request) (Plan, error) {
 			return Plan{}, err
 		}
 		defer done()
-		wasMounted, err := rv.release(ctx, s.volume)
+		wasMounted, err := rv.release(ctx, s.pool, s.volume)
 		if err != nil {
 			return Plan{}, err
 		}
@@ -121,7 +121,13 @@ func (rv *Reverter) verify(ctx context.Context, id volume.ID, req Request) (stat
 }
 
 // release makes sure that nothing on the storage host uses the volume, which ZFS does not check.
-func (rv *Reverter) release(ctx context.Context, r *record.Volume) (wasMounted bool, err error) {
+func (rv *Reverter) release(ctx context.Context, p *pool.Pool, r *record.Volume) (wasMounted bool, err error) {
+	// A grant outlasts a publication that was removed by hand. It would keep the disk from regrowing.
+	if rv.cfg.Local.HasGrant(r) {
+		if err := rv.cfg.Local.Release(ctx, p, r, false); err != nil {
+			return false, err
+		}
+	}
 	if r.DatasetKind() == volume.Disk {
 		return false, rv.releaseDevice(ctx, r)
 	}
