@@ -32,8 +32,9 @@ var pieces = []piece{
 		"ReportOfALongProperty ReportOfABackupThatReadsTheStandby ReportOfAMountedStandby ReportOfATemporaryProperty ReportOfADiskWithLargeBlocks "+
 		"MistakeOfAMountPointOnTheStandby MistakesOfACleanup"),
 
+	long("local-v0", unmeasured, "test/sanity/local", "LocalConformanceV0"),
 	// Only Debian 13 can expand a mounted local disk, and map the IDs of a dataset.
-	long("local-suites", 33, "test/sanity/local", "LocalConformanceV0 LocalSanityV1").on("trixie"),
+	long("local-v1", unmeasured, "test/sanity/local", "LocalSanityV1").on("trixie"),
 	long("local-features", 3, "test/e2e", "LocalVolumeCanBeIDMapped LocalVolumeKeepsItsFeatures").on("trixie"),
 	goTests("local", 19, "local SCENARIOS=PowerLoss|Access", "TestLocalPowerLoss",
 		"TestLocalAccess/OlderNode", "TestLocalAccess/OlderController", "TestLocalAccess/Migration", "TestLocalAccess/Promotion").
@@ -107,6 +108,8 @@ var pieces = []piece{
 	long("volumes", 8, "test/e2e", "BackupOfAllVolumes EncryptedSnapshotsAndClones EncryptedVolumesWithAMisbehavingKMS RollbackOfRekeyedVolumesWithoutDaemon "+
 		"RollbackIsFinishedAfterACrash RollbackRefusesUsersOnTheHost RollbackWithoutSpace TopFollowsEncryptedVolumesThroughTheTrash TopFollowsReusedIDs"),
 	long("cases", 1, "test/cases", "EmptyNVMeVolumesAreCheapAndHaveNoStripes TheManualsFilterLetsLVMUseARawNVMeVolume OnlyDisksCanMapUserIDs OnePoolOfTwoFails"),
+	// Only Debian 13's OpenZFS replaces a device that is open.
+	long("devices", unmeasured, "test/cases", "APublishWaitsForTheFinalDevice ABackupWaitsForTheFinalDevice ARestoredVolmodeOutdatesTheDevice").on("trixie"),
 	long("nfs-groups", 1, "pkg/command/setup", "GuestMountedClientGetsItsGroupsAfterTheFix"),
 	long("power-losses", 12, "test/faults/steps", "PowerLossAtEachStep"),
 	whole("faults", 42, "faults-sample", "TestEachStepInGuest", "nfs iscsi-ext4 iscsi-block iscsi-secrets nfs-encrypted iscsi-encrypted").in("test/faults/steps"),

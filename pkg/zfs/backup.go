@@ -2,13 +2,8 @@ package zfs
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io/fs"
-	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -42,21 +37,6 @@ func (c *Client) Bookmark(ctx context.Context, snapshot, name string) error {
 func (c *Client) CloneReadOnly(ctx context.Context, snapshot, name string) error {
 	_, err := c.zfs(ctx, []string{"clone", "-o", "readonly=on", "-o", "volmode=dev", snapshot, name}, snapshot, name)
 	return err
-}
-
-// deviceTimeout limits the wait for udev.
-const deviceTimeout = 2 * time.Minute
-
-// OpenDevice opens the device of a new zvol as soon as it appears.
-func (c *Client) OpenDevice(ctx context.Context, zvol string, flag int) (f *os.File, err error) {
-	ctx, cancel := context.WithTimeout(ctx, deviceTimeout)
-	defer cancel()
-	for range BusyBackoff.Attempts(ctx) {
-		if f, err = os.OpenFile(DevicePath(zvol), flag, 0); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ENXIO) {
-			return f, err
-		}
-	}
-	return nil, fmt.Errorf("%w: check that udev runs", err)
 }
 
 // MountAt mounts a filesystem or a snapshot in the mount namespace of the calling thread.

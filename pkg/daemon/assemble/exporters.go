@@ -59,5 +59,6 @@ func newOpener(client *zfs.Client, runner *run.Runner, log logrus.FieldLogger) *
 	zvols := zvol.NewOpener(log)
 	zvols.Recreate = zvol.DeviceRestorer{Users: blockdev.New(runner).Users, Recreate: client.RecreateDevice}.Restore
 	zvols.TriggerUdev = zvol.TriggerUnlinkedZvols
+	zvols.CheckVolmode = client.CheckVolmode
 	return zvols
 }

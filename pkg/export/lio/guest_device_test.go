@@ -18,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // C13: zvols are exported as soon as `zfs create` returns, usually before their link exists.
@@ -111,7 +112,7 @@ func TestGuestStaleLinkIsCorrected(t *testing.T) {
 	wrong, err := os.Readlink(other)
 	must(t, err)
 	must(t, os.Remove(v.Source), os.Symlink(wrong, v.Source))
-	if _, err := zvol.HostDevice(v.Source); !errors.Is(err, zvol.ErrStaleLink) {
+	if _, err := zvol.HostDevice(v.Source); !errors.Is(err, zvoldev.ErrStaleLink) {
 		t.Fatalf("the link is not stale: %v", err)
 	}
 	i.ensure(t, v)

@@ -10,12 +10,16 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // Device is an open block device on this host.
 type Device struct {
 	Major, Minor uint32
 	SizeBytes    int64
+	// Zvol is empty unless the device was opened through a link in Dir.
+	Zvol zvoldev.Info
 	// Handle keeps the device open. It may be nil.
 	Handle io.Closer
 }
@@ -31,12 +35,6 @@ func (d Device) Close() error {
 type descriptor int
 
 func (d descriptor) Close() error { return unix.Close(int(d)) }
-
-// blkZNAME is the ioctl that returns the dataset name of a zvol. OpenZFS defines it as
-// BLKZNAME, _IOR(0x12, 125, char[256]), in include/sys/fs/zfs.h.
-const blkZNAME = 2<<30 | zvolNameBytes<<16 | 0x12<<8 | 125
-
-const zvolNameBytes = 256 // ZFS_MAX_DATASET_NAME_LEN
 
 // Dir holds the links to the zvols.
 const Dir = "/dev/zvol/"
@@ -73,34 +71,20 @@ func HostDevice(path string) (_ Device, err error) {
 	if err := ioctl(fd, unix.BLKGETSIZE64, unsafe.Pointer(&size)); err != nil {
 		return Device{}, fmt.Errorf("cannot read the size of %s: %w", path, err)
 	}
-	if name, ok := strings.CutPrefix(path, Dir); ok {
-		if err := checkZvol(fd, name); err != nil {
+	d := Device{Major: unix.Major(stat.Rdev), Minor: unix.Minor(stat.Rdev), SizeBytes: int64(size), Handle: descriptor(fd)}
+	if strings.HasPrefix(path, Dir) {
+		if d.Zvol, err = zvoldev.Inspect(fd); err != nil {
 			return Device{}, fmt.Errorf("%s: %w", path, err)
 		}
+		if linkTo(d.Zvol.Dataset) != path {
+			return Device{}, fmt.Errorf("%s: %w", path, zvoldev.ErrStaleLink)
+		}
 	}
-	return Device{Major: unix.Major(stat.Rdev), Minor: unix.Minor(stat.Rdev), SizeBytes: int64(size), Handle: descriptor(fd)}, nil
+	return d, nil
 }
 
-// ErrStaleLink means that udev has not updated a link yet.
-var ErrStaleLink = errors.New("the link still points to another zvol")
-
-// checkZvol verifies that fd refers to the expected zvol. name is the zvol's path relative to
-// /dev/zvol. In such paths, udev replaces spaces with plus signs.
-func checkZvol(fd int, name string) error {
-	actual, err := nameOf(fd)
-	if err == nil && actual != name {
-		return ErrStaleLink
-	}
-	return err
-}
-
-func nameOf(fd int) (string, error) {
-	var buf [zvolNameBytes]byte
-	if err := ioctl(fd, blkZNAME, unsafe.Pointer(&buf)); err != nil {
-		return "", fmt.Errorf("not a zvol: %w", err)
-	}
-	return strings.ReplaceAll(unix.ByteSliceToString(buf[:]), " ", "+"), nil
-}
+// linkTo returns the path of a zvol's link, in which udev replaces spaces with plus signs.
+func linkTo(dataset string) string { return Dir + strings.ReplaceAll(dataset, " ", "+") }
 
 // LinkOf returns the path below Dir of the zvol with the number MAJOR:MINOR. It does no I/O if the zvol is open.
 func LinkOf(number string) (string, error) {
@@ -112,11 +96,11 @@ func LinkOf(number string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("cannot open device %s: %w", number, err)
 	}
-	name, err := nameOf(fd)
+	name, err := zvoldev.Name(fd)
 	if err := errors.Join(err, unix.Close(fd)); err != nil {
 		return "", err
 	}
-	return Dir + name, nil
+	return linkTo(name), nil
 }
 
 func ioctl(fd int, request uintptr, arg unsafe.Pointer) error {

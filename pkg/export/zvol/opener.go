@@ -1,5 +1,5 @@
 // Package zvol opens the devices of zvols for the exporters of disks. It waits for udev, and repairs
-// missing or stale links. It runs no ZFS command.
+// missing or stale links. It runs no ZFS command itself.
 package zvol
 
 import (
@@ -15,6 +15,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // defaultDeviceWait is the default timeout for a device to appear.
@@ -42,6 +43,8 @@ type Opener struct {
 	// TriggerAfter is the delay before the first call.
 	TriggerUdev  func() error
 	TriggerAfter time.Duration
+	// CheckVolmode is an optional function that returns an error if ZFS is about to replace a device.
+	CheckVolmode func(ctx context.Context, device zvoldev.Info) error
 	// UdevIdle reports whether udev's queue is empty.
 	UdevIdle func() bool
 
@@ -100,6 +103,18 @@ func RetryIfTransient(path string, err error) error {
 	return nil
 }
 
+// RetryIfOutdated returns an error that makes With retry if ZFS is about to replace a device, because its volmode has
+// changed. With calls it only for a device that allows partitions, because it can cost a command.
+func (o *Opener) RetryIfOutdated(ctx context.Context, d Device) error {
+	if o.CheckVolmode == nil {
+		return nil
+	}
+	if err := o.CheckVolmode(ctx, d.Zvol); err != nil {
+		return &transientOpenError{err}
+	}
+	return nil
+}
+
 // MaxSerialWait limits the wait in OpenSerially, so that one hung zvol does not block the others.
 const MaxSerialWait = 5 * time.Second
 
@@ -141,7 +156,7 @@ func (o *Opener) With(ctx context.Context, path string, sizeBytes int64, served 
 	relinkAfter := o.TriggerAfter
 	err = poll(waiting, func() error {
 		d, err := o.OpenSerially(waiting, path, wasServed)
-		if since := time.Since(began); errors.Is(err, ErrStaleLink) && since > relinkAfter && o.UdevIdle() {
+		if since := time.Since(began); errors.Is(err, zvoldev.ErrStaleLink) && since > relinkAfter && o.UdevIdle() {
 			relinkAfter = 2 * since
 			recreateErr = errors.Join(recreateErr, relink(waiting, path))
 		}
@@ -151,6 +166,9 @@ func (o *Opener) With(ctx context.Context, path string, sizeBytes int64, served 
 		defer d.Close() //nolint:errcheck // it was only read
 		if err == nil && d.SizeBytes != sizeBytes {
 			err = fmt.Errorf("device %s has %d bytes, but %d bytes are expected", path, d.SizeBytes, sizeBytes)
+		}
+		if err == nil && !wasServed && d.Zvol.AllowsPartitions { // Tarn's zvols have volmode=dev
+			err = o.RetryIfOutdated(ctx, d)
 		}
 		if err != nil {
 			return err
@@ -170,7 +188,7 @@ func (o *Opener) With(ctx context.Context, path string, sizeBytes int64, served 
 	if recreateErr != nil {
 		err = fmt.Errorf("%w; cannot recreate the device: %v", err, recreateErr)
 	}
-	remedy := "check that udev is running"
+	remedy := zvoldev.Remedy(err)
 	if !o.UdevIdle() {
 		remedy = "udev is busy with other devices, see `tarn check`"
 	}

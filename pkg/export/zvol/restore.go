@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // DeviceRestorer restores the missing device link of a zvol on this host.
@@ -25,7 +27,7 @@ type DeviceRestorer struct {
 // Recreating an open device would block device creation in the whole pool. Since OpenZFS
 // 2.2.7, the pool's only zvol worker waits for a device to be closed before removing it.
 func (r DeviceRestorer) Restore(ctx context.Context, link string) error {
-	device, err := findZvol(ctx, strings.TrimPrefix(link, Dir))
+	device, err := findZvol(ctx, link)
 	var users []string
 	if device != "" {
 		users, err = r.Users(device)
@@ -47,7 +49,7 @@ func relink(ctx context.Context, link string) error {
 	if err != nil {
 		return err
 	}
-	right, err := findZvol(ctx, strings.TrimPrefix(link, Dir))
+	right, err := findZvol(ctx, link)
 	if right != "" {
 		err = announce(right)
 	}
@@ -61,7 +63,7 @@ func announce(device string) error {
 
 // findZvol returns the device node of a zvol without relying on udev, or "" if the
 // zvol has no device.
-func findZvol(ctx context.Context, name string) (string, error) {
+func findZvol(ctx context.Context, link string) (string, error) {
 	disks, err := filepath.Glob("/sys/block/zd*")
 	errs := []error{err}
 	for _, disk := range disks {
@@ -79,9 +81,9 @@ func findZvol(ctx context.Context, name string) (string, error) {
 			errs = append(errs, &fs.PathError{Op: "open", Path: device, Err: err})
 			continue
 		}
-		found := checkZvol(fd, name) == nil
+		name, err := zvoldev.Name(fd)
 		errs = append(errs, unix.Close(fd))
-		if found {
+		if err == nil && linkTo(name) == link {
 			return device, nil
 		}
 	}

@@ -7,9 +7,10 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // kernel has the calls that tests replace.
@@ -68,7 +69,6 @@ func (linux) blockDevice(path string) (uint64, error) {
 // zvolName reads the name from the driver, because a stale link in /dev/zvol can point to a zvol
 // of another pool. Opening a zvol that is already open does no I/O.
 func (linux) zvolName(device uint64) (string, error) {
-	const blkZNAME = 0x8100127d // BLKZNAME in include/sys/fs/zfs.h
 	dir, err := os.Readlink(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(device), unix.Minor(device)))
 	if err != nil || !strings.HasPrefix(filepath.Base(dir), "zd") {
 		return "", err
@@ -77,11 +77,8 @@ func (linux) zvolName(device uint64) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	var name [256]byte
-	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), blkZNAME, uintptr(unsafe.Pointer(&name))); errno != 0 {
-		err = errno
-	}
-	return unix.ByteSliceToString(name[:]), errors.Join(err, unix.Close(fd))
+	name, err := zvoldev.Name(fd)
+	return name, errors.Join(err, unix.Close(fd))
 }
 
 func (linux) makePrivate(path string) error { return unix.Mount("", path, "", unix.MS_PRIVATE, "") }

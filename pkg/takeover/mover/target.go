@@ -67,7 +67,10 @@ func (c *call) detachTarget(ctx context.Context) (err error) {
 func (c *call) attachTarget(ctx context.Context) error {
 	device := zfs.DevicePath(c.dataset.Name)
 	isServed := func() (bool, error) { return c.kernel(ctx).Serves(device) }
-	return c.Zvols.With(ctx, device, c.dataset.Bytes("volsize"), isServed, func(zvol.Device) error {
+	return c.Zvols.With(ctx, device, c.dataset.Bytes("volsize"), isServed, func(d zvol.Device) error {
+		if err := c.Zvols.RetryIfOutdated(ctx, d); err != nil { // the zvol has just got its old volmode back
+			return err
+		}
 		return c.changeTarget(ctx, func(k oldtarget.Kernel) error { return k.Attach(*c.journal.Disk, device) })
 	})
 }

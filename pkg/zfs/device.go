@@ -1,0 +1,93 @@
+package zfs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
+)
+
+// CheckVolmode returns zvoldev.ErrOutdated if a device does not match the volmode of its zvol, and would fail in use.
+//
+// `zfs create -o volmode=dev` first creates a device with the inherited volmode. The pool's zvol worker replaces it,
+// possibly after the command has returned (zvol_set_volmode_impl in zvol.c). If the first device is open then, OpenZFS
+// fails all its I/O, and the worker waits until it is closed. Versions before 2.2.7 keep an open device instead.
+func (c *Client) CheckVolmode(ctx context.Context, device zvoldev.Info) error {
+	version, err := os.ReadFile("/sys/module/zfs/version")
+	if err != nil || keepsOpenDevices(string(version)) {
+		return err
+	}
+	mode, err := c.zfs(ctx, []string{"get", "-H", "-o", "value", "volmode", device.Dataset}, device.Dataset)
+	if err != nil {
+		return err
+	}
+	moduleDefault, err := os.ReadFile("/sys/module/zfs/parameters/zvol_volmode")
+	if err == nil && device.AllowsPartitions != allowsPartitions(strings.TrimSpace(mode), strings.TrimSpace(string(moduleDefault))) {
+		return zvoldev.ErrOutdated
+	}
+	return err
+}
+
+func keepsOpenDevices(version string) bool {
+	v := make([]int, 3)
+	_, err := fmt.Sscanf(version, "%d.%d.%d", &v[0], &v[1], &v[2])
+	return err == nil && slices.Compare(v, []int{2, 2, 7}) < 0
+}
+
+// allowsPartitions takes the property volmode, and the module's parameter zvol_volmode, in which 1 means full.
+func allowsPartitions(mode, moduleDefault string) bool {
+	return mode == "full" || mode == "geom" || mode == "default" && moduleDefault == "1"
+}
+
+// deviceTimeout limits the wait for ZFS and udev.
+const deviceTimeout = 2 * time.Minute
+
+// OpenDevice waits for the device of a new zvol with volmode=dev, and opens it. It never returns the device of another
+// zvol, or one that ZFS is about to replace.
+func (c *Client) OpenDevice(ctx context.Context, zvol string, flag int) (f *os.File, err error) {
+	waiting, cancel := context.WithTimeout(ctx, deviceTimeout)
+	defer cancel()
+	transient := []error{fs.ErrNotExist, unix.ENXIO, zvoldev.ErrStaleLink, zvoldev.ErrOutdated}
+	for range BusyBackoff.Attempts(waiting) {
+		f, err = c.openDevice(ctx, zvol, flag)
+		if !slices.ContainsFunc(transient, func(kind error) bool { return errors.Is(err, kind) }) {
+			return f, err
+		}
+	}
+	return nil, fmt.Errorf("the device of %s did not appear: %w: %s", zvol, err, zvoldev.Remedy(err))
+}
+
+// openDevice identifies the device before it asks for write access, which the wrong zvol might refuse.
+func (c *Client) openDevice(ctx context.Context, zvol string, flag int) (*os.File, error) {
+	link, err := os.Open(DevicePath(zvol))
+	if err != nil {
+		return nil, err
+	}
+	defer link.Close() //nolint:errcheck // it was only read
+	device, err := zvoldev.Inspect(int(link.Fd()))
+	if err != nil {
+		return nil, err
+	}
+	if device.Dataset != zvol {
+		return nil, zvoldev.ErrStaleLink
+	}
+	if device.AllowsPartitions {
+		if err := c.CheckVolmode(ctx, device); err != nil {
+			return nil, err
+		}
+	}
+	// The link can change at any time, but an open device keeps its number.
+	fd, err := unix.Open(fmt.Sprintf("/proc/self/fd/%d", link.Fd()), flag|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, &fs.PathError{Op: "open", Path: link.Name(), Err: err}
+	}
+	return os.NewFile(uintptr(fd), link.Name()), nil
+}
