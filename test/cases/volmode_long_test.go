@@ -29,7 +29,10 @@ func stallZvolWorker(t *testing.T) (resume func()) {
 	}
 	blocker := newBlock(t, newAPI(), "blocker-"+t.Name())
 	device := must[*os.File](t, "open")(newZFSClient(t).OpenDevice(soon(t), blocker.dataset(), os.O_RDONLY))
-	resume = sync.OnceFunc(func() { step(t, device.Close()) })
+	resume = sync.OnceFunc(func() {
+		step(t, device.Close())
+		blocker.remove()
+	})
 	t.Cleanup(resume)
 	realhost.Sh(t, "zfs", "set", "volmode=none", blocker.dataset())
 	return resume
@@ -61,6 +64,7 @@ func TestABackupWaitsForTheFinalDevice(t *testing.T) {
 	device := must[*os.File](t, "open")(client.OpenDevice(soon(t), v.dataset(), os.O_WRONLY|unix.O_SYNC))
 	_, err := device.WriteString("data")
 	step(t, errors.Join(err, device.Close()))
+	v.remove()
 }
 
 // The undo of an import gives a zvol its old volmode back.
@@ -81,4 +85,5 @@ func TestARestoredVolmodeOutdatesTheDevice(t *testing.T) {
 	}
 	resume()
 	poll.Retry(t, "the device matches the default", check)
+	v.remove()
 }

@@ -165,6 +165,7 @@ func TestARollbackWaitsForAPodWithOnlyAGrant(t *testing.T) {
 func TestARollbackRegrowsADiskWithAnUnusedGrant(t *testing.T) {
 	h := newHost(t)
 	v := h.create(volume.ISCSI)
+	rig.Must(t, h.Pool.Write(dataset, 64*rig.MiB))
 	h.MustSnapshot("small", v.ID)
 	rig.Must(t, h.expand(2*rig.GiB))
 	h.MustPublish(rig.To(v, rig.NodeA))
