@@ -50,8 +50,8 @@ func allowsPartitions(mode, moduleDefault string) bool {
 // deviceTimeout limits the wait for ZFS and udev.
 const deviceTimeout = 2 * time.Minute
 
-// OpenDevice waits for the device of a new zvol with volmode=dev, and opens it. It never returns the device of another
-// zvol, or one that ZFS is about to replace.
+// OpenDevice waits for the device of a new zvol with volmode=dev, and opens it. It accepts neither the device of another
+// zvol, nor one that CheckVolmode rejects.
 func (c *Client) OpenDevice(ctx context.Context, zvol string, flag int) (f *os.File, err error) {
 	waiting, cancel := context.WithTimeout(ctx, deviceTimeout)
 	defer cancel()

@@ -23,7 +23,7 @@ var ErrOutdated = errors.New("ZFS has not applied the zvol's volmode yet")
 // Remedy returns advice for an administrator after the wait for a device has ended with err.
 func Remedy(err error) string {
 	if errors.Is(err, ErrOutdated) {
-		return "stop the users of each zvol in this pool whose volmode was changed"
+		return "set the same volmode again with `zfs set`, and stop the users of any zvol in this pool that has I/O errors"
 	}
 	return "check that udev is running"
 }
