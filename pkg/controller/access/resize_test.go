@@ -146,6 +146,19 @@ func TestARollbackGetsItsReservationBackUnderAPod(t *testing.T) {
 	}
 }
 
+func TestAnUnfinishedRollbackSetsNoSizeUnderARawBlockPod(t *testing.T) {
+	w := &fullPool{}
+	h := newHost(t, func(c *controller.Config) { w.ZFS, c.ZFS = c.ZFS, w })
+	r := rig.To(h.create(volume.ISCSI, "thin", "false"), rig.NodeA)
+	r.Capability.Type = volume.Block
+	h.MustPublish(r)
+	rig.Must(t, h.Pool.Put(dataset, "refreservation", "0"))
+	w.isFull.Store(true)
+	if err := h.finishRollback(rig.GiB); w.sizes.Load() != 0 {
+		t.Errorf("%d commands would have set the size: %v", w.sizes.Load(), err)
+	}
+}
+
 func TestARollbackWaitsForAPodWithOnlyAGrant(t *testing.T) {
 	h := newHost(t)
 	h.startPod(volume.ISCSI)

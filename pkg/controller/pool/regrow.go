@@ -45,7 +45,12 @@ func (s *Set) Regrow(ctx context.Context, r *record.Volume) error {
 // restoreSize gives the zvol d the size of its rollback mark, unless it is larger.
 func (s *Set) restoreSize(ctx context.Context, r *record.Volume, d zfs.Dataset) error {
 	size, reserved := max(d.Bytes("volsize"), r.Rollback.SizeBytes), d.Bytes("refreservation")
-	// The size is set even if it looks right, because the `zfs rollback` of a killed daemon can still
+	// Resize allows a raw block volume to grow, but its pod can have mounted a filesystem from it. That pod must not
+	// lose writes to a command that nobody has requested.
+	if size == d.Bytes("volsize") && r.LocalNode() != "" {
+		return nil
+	}
+	// Otherwise the size is set even if it looks right, because the `zfs rollback` of a killed daemon can still
 	// be in the kernel.
 	list := []zfs.Setting{bytesSetting("volsize", size)}
 	if reserved > 0 {
