@@ -42,9 +42,10 @@ func keepsOpenDevices(version string) bool {
 	return err == nil && slices.Compare(v, []int{2, 2, 7}) < 0
 }
 
-// allowsPartitions takes the property volmode, and the module's parameter zvol_volmode, in which 1 means full.
+// allowsPartitions takes the property volmode, and the module's parameter zvol_volmode. In that parameter, 2 means dev
+// and 3 means none. ZFS treats any other value as full (zvol_alloc in zvol_os.c).
 func allowsPartitions(mode, moduleDefault string) bool {
-	return mode == "full" || mode == "geom" || mode == "default" && moduleDefault == "1"
+	return mode == "full" || mode == "geom" || mode == "default" && moduleDefault != "2" && moduleDefault != "3"
 }
 
 // deviceTimeout limits the wait for ZFS and udev.

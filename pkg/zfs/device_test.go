@@ -15,6 +15,7 @@ func TestOnlyOlderVersionsKeepOpenDevices(t *testing.T) {
 func TestTheModuleDecidesOnlyTheDefaultVolmode(t *testing.T) {
 	for modes, want := range map[[2]string]bool{
 		{"full", "2"}: true, {"geom", "2"}: true, {"default", "1"}: true, {"default", "2"}: false, {"dev", "1"}: false, {"none", "1"}: false,
+		{"default", "0"}: true, {"default", "3"}: false,
 	} {
 		if got := allowsPartitions(modes[0], modes[1]); got != want {
 			t.Errorf("%q: got %t", modes, got)
