@@ -7,12 +7,18 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/controller/access"
+	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/local/grant"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
@@ -23,13 +29,21 @@ func newZFSClient(t *testing.T) *zfs.Client {
 	return must[*zfs.Client](t, "zfs.New")(zfs.New(run.New(logrus.New()), rpcTimeout))
 }
 
-// Through a stale link, a backup would read another volume, and a restore would overwrite it.
-func TestARestoreNeverOpensAnotherZvol(t *testing.T) {
-	client, wanted, other := newZFSClient(t), newBlock(t, newAPI(), "link-wanted"), newBlock(t, newAPI(), "link-other")
+// newLinkedDisks returns two disks whose links udev has finished.
+func newLinkedDisks(t *testing.T, name string) (wanted, other *vol) {
+	t.Helper()
+	wanted, other = newBlock(t, newAPI(), name+"-wanted"), newBlock(t, newAPI(), name+"-other")
 	for _, v := range []*vol{wanted, other} {
-		step(t, must[*os.File](t, "open")(client.OpenDevice(soon(t), v.dataset(), os.O_RDONLY)).Close())
+		step(t, must[*os.File](t, "open")(newZFSClient(t).OpenDevice(soon(t), v.dataset(), os.O_RDONLY)).Close())
 	}
 	realhost.Sh(t, "udevadm", "settle", "--timeout=60")
+	return wanted, other
+}
+
+// Through a stale link, a backup would read another volume, and a restore would overwrite it.
+func TestARestoreNeverOpensAnotherZvol(t *testing.T) {
+	wanted, other := newLinkedDisks(t, "link")
+	client := newZFSClient(t)
 	link := zfs.DevicePath(wanted.dataset())
 	right := must[string](t, "resolve")(filepath.EvalSymlinks(link))
 	realhost.Sh(t, "ln", "-sfr", zfs.DevicePath(other.dataset()), link)
@@ -41,6 +55,28 @@ func TestARestoreNeverOpensAnotherZvol(t *testing.T) {
 	}
 	realhost.Sh(t, "ln", "-sfr", right, link)
 	step(t, must[*os.File](t, "open")(client.OpenDevice(soon(t), wanted.dataset(), os.O_WRONLY)).Close())
+	wanted.remove()
+	other.remove()
+}
+
+// Here, the link changes right after its check.
+func TestAReadOnlyGrantNeverProtectsAnotherZvol(t *testing.T) {
+	wanted, other := newLinkedDisks(t, "protect")
+	link := zfs.DevicePath(wanted.dataset())
+	right := must[string](t, "resolve")(filepath.EvalSymlinks(link))
+	wrong := must[string](t, "resolve")(filepath.EvalSymlinks(zfs.DevicePath(other.dataset())))
+	opener := zvol.NewOpener(logrus.New())
+	opener.Open = func(path string) (zvol.Device, error) {
+		defer realhost.Sh(t, "ln", "-sfr", wrong, link)
+		return zvol.HostDevice(path)
+	}
+	size := must[int64](t, "parse")(strconv.ParseInt(strings.TrimSpace(realhost.Sh(t, "blockdev", "--getsize64", right)), 10, 64))
+	step(t, access.Linux{Zvols: opener}.PrepareDisk(soon(t), grant.Grant{Dataset: wanted.dataset(), ReadOnly: true}, size))
+	if flags := strings.Fields(realhost.Sh(t, "blockdev", "--getro", right, wrong)); !slices.Equal(flags, []string{"1", "0"}) {
+		t.Errorf("the read-only flags of the granted and the other zvol are %q", flags)
+	}
+	realhost.Sh(t, "ln", "-sfr", right, link)
+	realhost.Sh(t, "blockdev", "--setrw", right, wrong)
 	wanted.remove()
 	other.remove()
 }

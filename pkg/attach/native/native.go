@@ -6,9 +6,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
@@ -80,8 +77,8 @@ func (Attacher) Attach(_ context.Context, t attach.Target, _ *chap.Credentials) 
 	if err != nil {
 		return attach.Device{}, fault.New(fault.Unavailable, "cannot open the zvol of volume %s: %w", t.VolumeID, err)
 	}
-	dir, err := os.Readlink(fmt.Sprintf("/sys/dev/block/%d:%d", d.Major, d.Minor))
-	return attach.Device{Path: "/dev/" + filepath.Base(dir), Major: d.Major, Minor: d.Minor}, errors.Join(err, d.Close())
+	path, err := d.Path()
+	return attach.Device{Path: path, Major: d.Major, Minor: d.Minor}, errors.Join(err, d.Close())
 }
 
 // Find implements attach.Attacher.

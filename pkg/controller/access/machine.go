@@ -72,11 +72,15 @@ func (Linux) ImportID(dataset string) (string, error) { return zfs.ImportID(data
 
 // PrepareDisk implements Machine.
 func (m Linux) PrepareDisk(ctx context.Context, g grant.Grant, sizeBytes int64) error {
-	device, isServed := zfs.DevicePath(g.Dataset), func() (bool, error) { return false, nil }
-	return m.Zvols.With(ctx, device, sizeBytes, isServed, func(zvol.Device) error {
+	isServed := func() (bool, error) { return false, nil }
+	return m.Zvols.With(ctx, zfs.DevicePath(g.Dataset), sizeBytes, isServed, func(d zvol.Device) error {
 		if !g.ReadOnly {
 			return nil
 		}
-		return fence.Protect(device, true)
+		path, err := d.Path()
+		if err != nil {
+			return err
+		}
+		return fence.Protect(path, true)
 	})
 }

@@ -32,6 +32,17 @@ func (d Device) Close() error {
 	return d.Handle.Close()
 }
 
+// Path returns a path such as /dev/zd16. Unlike udev's link, it refers to the same device for as long as that is open.
+func (d Device) Path() (string, error) { return pathOf(fmt.Sprintf("%d:%d", d.Major, d.Minor)) }
+
+func pathOf(number string) (string, error) {
+	dir, err := os.Readlink("/sys/dev/block/" + number)
+	if err != nil {
+		return "", err
+	}
+	return "/dev/" + filepath.Base(dir), nil
+}
+
 type descriptor int
 
 func (d descriptor) Close() error { return unix.Close(int(d)) }
@@ -88,11 +99,11 @@ func linkTo(dataset string) string { return Dir + strings.ReplaceAll(dataset, " 
 
 // LinkOf returns the path below Dir of the zvol with the number MAJOR:MINOR. It does no I/O if the zvol is open.
 func LinkOf(number string) (string, error) {
-	dir, err := os.Readlink("/sys/dev/block/" + number)
+	path, err := pathOf(number)
 	if err != nil {
 		return "", err
 	}
-	fd, err := unix.Open("/dev/"+filepath.Base(dir), unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return "", fmt.Errorf("cannot open device %s: %w", number, err)
 	}
