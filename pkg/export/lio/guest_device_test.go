@@ -218,3 +218,30 @@ func TestGuestC50ReadyLoadsTheModules(t *testing.T) {
 	i.ensure(t, v)
 	i.remove(t, v)
 }
+
+// The kernel follows the link after Tarn has checked it.
+func TestGuestALinkThatChangesAfterItsCheckExportsNoOtherZvol(t *testing.T) {
+	h := guestHost(t)
+	i := h.instance(t, "a")
+	v, other := grants(h.volume(t, 1), chapA), grants(h.volume(t, 2), chapA)
+	i.waitDevice(t, v.Source)
+	i.waitDevice(t, other.Source)
+	sh(t, "udevadm", "settle", "--timeout=60")
+	right, rightErr := filepath.EvalSymlinks(v.Source)
+	wrong, err := filepath.EvalSymlinks(other.Source)
+	must(t, rightErr, err)
+	opens := 0
+	i.zvols.Open = func(path string) (zvol.Device, error) {
+		if opens++; opens == 1 {
+			defer sh(t, "ln", "-sfr", wrong, v.Source)
+		} else {
+			sh(t, "ln", "-sfr", right, v.Source)
+		}
+		return zvol.HostDevice(path)
+	}
+	i.ensure(t, v)
+	if opens < 2 {
+		t.Error("the wrong link caused no retry")
+	}
+	i.ensure(t, other)
+}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -91,7 +92,11 @@ func TestWithoutReadBackEndsWithTheLastWrite(t *testing.T) {
 	h := fakeHost(t)
 	i := h.instance(t, "a")
 	var names []string
-	i.inject.Observe(func(op fakelio.Op) { names = append(names, op.Name) })
+	i.inject.Observe(func(op fakelio.Op) {
+		if !strings.HasSuffix(op.Path, "/info") { // a new backstore's device is always checked
+			names = append(names, op.Name)
+		}
+	})
 	readsBack := func() bool { return slices.Contains(names[slices.Index(names, "write"):], "read") }
 	v := grants(h.volume(t, 1), chapA)
 	must(t, i.WithoutReadBack().Ensure(t.Context(), v))

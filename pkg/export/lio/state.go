@@ -227,12 +227,21 @@ func (t tree) backstoreState(n targetPaths) (backstoreState, error) {
 		}
 	}
 	b.serial = strings.TrimPrefix(b.serial, serialLabel)
-	if m := deviceNumber.FindStringSubmatch(info); m != nil && b.enabled {
-		major, _ := strconv.ParseUint(m[1], 10, 32)
-		minor, _ := strconv.ParseUint(m[2], 10, 32)
-		b.major, b.minor = uint32(major), uint32(minor)
+	if b.enabled {
+		b.major, b.minor = deviceIn(info)
 	}
 	return b, nil
+}
+
+// deviceIn returns the device number in a backstore's "info" attribute, or zeros if it has none.
+func deviceIn(info string) (major, minor uint32) {
+	m := deviceNumber.FindStringSubmatch(info)
+	if m == nil {
+		return 0, 0
+	}
+	first, _ := strconv.ParseUint(m[1], 10, 32)
+	second, _ := strconv.ParseUint(m[2], 10, 32)
+	return uint32(first), uint32(second)
 }
 
 // matches reports whether the backstore is enabled and has the device and serial number that

@@ -95,8 +95,8 @@ func (e *transientOpenError) Unwrap() error { return e.error }
 // RetryIfTransient takes the error with which the kernel failed to open a device. If that can be
 // transient, it returns an error that makes With retry. Otherwise it returns nil.
 func RetryIfTransient(path string, err error) error {
-	for _, errno := range []error{ErrRestartSys, syscall.ENOENT, syscall.ENXIO, syscall.ENODEV} {
-		if errors.Is(err, errno) {
+	for _, cause := range []error{ErrRestartSys, syscall.ENOENT, syscall.ENXIO, syscall.ENODEV, zvoldev.ErrStaleLink} {
+		if errors.Is(err, cause) {
 			return &transientOpenError{fault.New(fault.Unavailable, "cannot open %s, retry later: %w", path, err)}
 		}
 	}
