@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -189,5 +190,25 @@ func TestARollbackRegrowsADiskWithAnUnusedGrant(t *testing.T) {
 	rig.Must(t, err)
 	if size := h.Property(dataset, "volsize"); size != fmt.Sprint(2*rig.GiB) {
 		t.Errorf("the disk has %s bytes: %q", size, plan.Warnings)
+	}
+}
+
+func TestAPodWithOnlyAGrantIsPublishedAgainDuringAnUnfinishedRollback(t *testing.T) {
+	h := newHost(t)
+	v := h.startPod(volume.ISCSI)
+	mark, err := (&record.RollbackMark{SizeBytes: rig.GiB}).Setting()
+	rig.Must(t, errors.Join(err, h.Pool.Set(t.Context(), dataset, mark), h.Pool.Inherit(t.Context(), dataset, record.PublicationName("worker-a"))))
+	h.MustPublish(rig.To(v, rig.NodeA))
+}
+
+// The grant is that of a later volume with the same name, which an administrator has destroyed by hand.
+func TestALeftoverGrantKeepsNoDiskInTheTrash(t *testing.T) {
+	h := newHost(t)
+	rig.Must(t, h.Delete(t.Context(), h.create(volume.ISCSI, "thin", "false", "keepDeleted", "7d").ID))
+	h.MustPublish(rig.To(h.create(volume.ISCSI), rig.NodeA))
+	rig.Must(t, h.Pool.Destroy(t.Context(), dataset))
+	restored, err := h.Trash().Restore(t.Context(), h.Trashed("near"))
+	if err != nil || !strings.Contains(fmt.Sprint(restored), "zfs set refreservation=auto "+dataset) {
+		t.Errorf("got %+v, %v", restored, err)
 	}
 }

@@ -45,8 +45,8 @@ func (s *Set) Regrow(ctx context.Context, r *record.Volume) error {
 // restoreSize gives the zvol d the size of its rollback mark, unless it is larger.
 func (s *Set) restoreSize(ctx context.Context, r *record.Volume, d zfs.Dataset) error {
 	size, reserved := max(d.Bytes("volsize"), r.Rollback.SizeBytes), d.Bytes("refreservation")
-	// Resize allows a raw block volume to grow, but its pod can have mounted a filesystem from it. That pod must not
-	// lose writes to a command that nobody has requested.
+	// Resize accepts a local raw block volume, but its pod can have mounted a filesystem from it. That pod must not
+	// lose writes to a command that changes nothing.
 	if size == d.Bytes("volsize") && r.LocalNode() != "" {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -32,13 +33,17 @@ func setsDiskSize(s zfs.Setting) bool {
 	return s.Name == "volsize" || s.Name == "refreservation" && s.Value == "auto"
 }
 
-// ReserveAgain gives a thick volume its reservation back. If the pool has no room, it returns a
-// warning with the command for the dataset's final name.
+// ReserveAgain gives a thick volume its reservation back. If the pool has no room, or a local pod could
+// be using the disk, it returns a warning with the command for the dataset's final name.
 func (s *Set) ReserveAgain(ctx context.Context, r *record.Volume, finalName string) (warning string, err error) {
 	for _, reserve := range r.MissingReservation(class.SizeSettings(r.Params, r.SizeBytes)) {
-		if err := s.Resize(ctx, r, []zfs.Setting{reserve}); errors.Is(err, zfs.ErrNoSpace) {
+		switch err := s.Resize(ctx, r, []zfs.Setting{reserve}); {
+		case errors.Is(err, zfs.ErrNoSpace):
 			return fmt.Sprintf("the pool has no room for the reservation of volume %s: %s", r.ID, ReserveRemedy(reserve, finalName)), nil
-		} else if err != nil {
+		case errors.Is(err, fault.Precondition):
+			return fmt.Sprintf("volume %s lacks its reservation, because a local pod could be using it: when none is, run `zfs set %s=%s %s`",
+				r.ID, reserve.Name, reserve.Value, finalName), nil
+		case err != nil:
 			return "", WrapError(err, "reserve the space of volume %s", r.ID)
 		}
 	}
