@@ -34,7 +34,7 @@ var pieces = []piece{
 
 	long("local-v0", unmeasured, "test/sanity/local", "LocalConformanceV0"),
 	// Only Debian 13 can expand a mounted local disk, and map the IDs of a dataset.
-	long("local-v1", unmeasured, "test/sanity/local", "LocalSanityV1").on("trixie"),
+	long("local-v1", 10, "test/sanity/local", "LocalSanityV1").on("trixie"),
 	long("local-features", 3, "test/e2e", "LocalVolumeCanBeIDMapped LocalVolumeKeepsItsFeatures").on("trixie"),
 	goTests("local", 19, "local SCENARIOS=PowerLoss|Access", "TestLocalPowerLoss",
 		"TestLocalAccess/OlderNode", "TestLocalAccess/OlderController", "TestLocalAccess/Migration", "TestLocalAccess/Promotion").
@@ -54,7 +54,7 @@ var pieces = []piece{
 
 	backups("backup", 40, "Files Disks Delete Trash Clones Rollback Drain Keys RecursiveSnapshots Thick FullPool Reconcile PrivateMounts Manual ScheduleAndRetention Mistakes").
 		core("files and disks return from their backups, also after clones, rollbacks and the trash"),
-	backups("backup-content", 21, "Browse WritesDuringTheSnapshot MappedWrites LongPaths SmallHolesTakeNoSpace RebindOfADisk RebindWithAnInheritedKey ResticAlone RepeatedRestore Installations Upgrade Password").
+	backups("backup-content", 21, "Browse WritesDuringTheSnapshot MappedWrites LongPaths SmallHolesTakeNoSpace RebindOfADisk RebindWithAnInheritedKey ResticAlone RepeatedRestore Installations Upgrade UpgradeOfAnIdleDisk Password").
 		core("a backup equals its snapshot, and older or foreign data never wins"),
 	backups("backup-faults", 11, "KilledRestic KilledDaemon HungTarget FullTarget WrongPassword Damage AppendOnly PowerCuts").
 		core("an interrupted or damaged backup never counts"),
@@ -109,7 +109,7 @@ var pieces = []piece{
 		"RollbackIsFinishedAfterACrash RollbackRefusesUsersOnTheHost RollbackWithoutSpace TopFollowsEncryptedVolumesThroughTheTrash TopFollowsReusedIDs"),
 	long("cases", 1, "test/cases", "EmptyNVMeVolumesAreCheapAndHaveNoStripes TheManualsFilterLetsLVMUseARawNVMeVolume OnlyDisksCanMapUserIDs OnePoolOfTwoFails"),
 	// Only Debian 13's OpenZFS replaces a device that is open.
-	long("devices", unmeasured, "test/cases", "APublishWaitsForTheFinalDevice ABackupWaitsForTheFinalDevice ARestoredVolmodeOutdatesTheDevice").on("trixie"),
+	long("devices", 5, "test/cases", "APublishWaitsForTheFinalDevice ABackupWaitsForTheFinalDevice ARestoredVolmodeOutdatesTheDevice").on("trixie"),
 	long("nfs-groups", 1, "pkg/command/setup", "GuestMountedClientGetsItsGroupsAfterTheFix"),
 	long("power-losses", 12, "test/faults/steps", "PowerLossAtEachStep"),
 	whole("faults", 42, "faults-sample", "TestEachStepInGuest", "nfs iscsi-ext4 iscsi-block iscsi-secrets nfs-encrypted iscsi-encrypted").in("test/faults/steps"),

@@ -69,7 +69,7 @@ func (h *host) dropAdditions() {
 	h.restart()
 }
 
-func TestFilesOfAnOlderVersionAreReadAgain(t *testing.T) {
+func TestBackupsOfAnOlderVersionAreReadAgain(t *testing.T) {
 	h := newHost(t)
 	h.create("a", nfs)
 	h.create("disk", iscsi)
@@ -78,9 +78,10 @@ func TestFilesOfAnOlderVersionAreReadAgain(t *testing.T) {
 		h.dropAdditions()
 		wantEqual(t, "the files are unchanged", h.run("a").ok().Backups[0].Unchanged, false)
 		wantEqual(t, "the parent", h.repo.Parents[len(h.repo.Parents)-1].ID, "")
-		wantEqual(t, "the disk is unchanged", h.run("disk").ok().Backups[0].Unchanged, true)
+		wantEqual(t, "the disk is unchanged", h.run("disk").ok().Backups[0].Unchanged, false)
 		for range 2 {
 			wantEqual(t, "the files are unchanged later", h.run("a").ok().Backups[0].Unchanged, true)
+			wantEqual(t, "the disk is unchanged later", h.run("disk").ok().Backups[0].Unchanged, true)
 		}
 	}
 }

@@ -27,6 +27,20 @@ func (h *host) wantUnchanged(name string, want bool) {
 	}
 }
 
+// Version 0.4.0 can have saved another zvol.
+func TestUpgradeOfAnIdleDisk(t *testing.T) {
+	h := inCluster(newHost(t, newStore(t)))
+	h.switchTo(released)
+	disk := h.claim("idle", "block", 2*mib, "backups=last=100")
+	want := disk.change()
+	h.backup("run", 1)
+	h.wantUnchanged("idle", true)
+	h.switchTo("")
+	h.wantUnchanged("idle", false)
+	h.wantUnchanged("idle", true)
+	disk.wantBackup(want)
+}
+
 func TestUpgrade(t *testing.T) {
 	h := inCluster(newHost(t, newStore(t)))
 	h.switchTo(released)

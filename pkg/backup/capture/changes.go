@@ -54,7 +54,8 @@ func (it *item) mayDiffer() bool {
 	guid, isMarked := it.bookmark.Value("guid")
 	last := it.series.Sound().Newest()
 	mayBeTorn := last.Kind() == volume.Filesystem && last.Frozen == catalog.Span{}
-	return bytes != "0" || !isMarked || guid != last.GUID || mayBeTorn
+	mayBeForeign := last.Transfer == nil // version 0.4.0 could read another zvol through a stale link
+	return bytes != "0" || !isMarked || guid != last.GUID || mayBeTorn || mayBeForeign
 }
 
 // isOutdated reports whether a backup has segments that are due for an audit, or that the target no longer wants.
