@@ -31,7 +31,7 @@ func (h *host) wantUnchanged(name string, want bool) {
 func TestUpgradeOfAnIdleDisk(t *testing.T) {
 	h := inCluster(newHost(t, newStore(t)))
 	h.switchTo(released)
-	disk := h.claim("idle", "block", 2*mib, "backups=last=100")
+	disk := h.claim("idle", "block", 2*mib, "backups=last=100,yearly=1")
 	want := disk.change()
 	h.backup("run", 1)
 	h.wantUnchanged("idle", true)
