@@ -32,6 +32,7 @@ func TestRestoredTargetsAreReadBackLast(t *testing.T) {
 	var enabled, early atomic.Int32
 	e.Writes.Observe(func(op fakelio.Op) {
 		switch {
+		case strings.HasSuffix(op.Path, "/info"): // a new backstore's device must be checked before it gets a LUN
 		case op.Name == "read" && op.Err == nil && enabled.Load() < volumes:
 			early.Add(1)
 		case op.Name == "write" && strings.HasSuffix(op.Path, "tpgt_1/enable") && enabled.Add(1) == 1:
