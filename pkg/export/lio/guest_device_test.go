@@ -244,4 +244,6 @@ func TestGuestALinkThatChangesAfterItsCheckExportsNoOtherZvol(t *testing.T) {
 		t.Error("the wrong link caused no retry")
 	}
 	i.ensure(t, other)
+	i.remove(t, v)
+	i.remove(t, other)
 }
