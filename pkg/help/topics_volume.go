@@ -53,8 +53,7 @@ again. ` + snapshotForms + `.`,
 	"import": {
 		synonyms: []string{"adopt"},
 		warning: `--finish removes the safety snapshot, and ends the time for --undo. Pause any
-GitOps tool first, because it can delete a claim whose class has changed, and the old
-driver has no trash.`,
+GitOps tool first, because it can delete a claim whose class has changed.`,
 		plugin: variant{
 			summary: "Take over claims from democratic-csi or zfs-localpv, without copying",
 			examples: `{tarn} import -n shop --storage-class tarn-nfs --dry-run
@@ -63,7 +62,7 @@ driver has no trash.`,
 		},
 		about: `Take over claims from democratic-csi or zfs-localpv. The command renames their datasets
 and replaces the claims, so it copies no data. Stop their workloads first. After an
-interruption, repeat the command.
+interruption, repeat the command. --dry-run prints the edits that your manifests need.
 
 Name the claims, or pass -n NAMESPACE, -A or --from-class.`,
 	},

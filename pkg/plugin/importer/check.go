@@ -47,7 +47,7 @@ func (j *job) check(ctx context.Context) error {
 	if err := j.checkOnHost(ctx, step); err != nil || !j.isReady() {
 		return err
 	}
-	return j.checkAdmission(ctx)
+	return errors.Join(j.checkAdmission(ctx), j.noteChanges(ctx), j.listEdits(ctx))
 }
 
 func (j *job) isAtOldParent() bool {
@@ -215,15 +215,13 @@ func (j *job) checkAdmission(ctx context.Context) error {
 	if err == nil {
 		err = kubectl.Create(ctx, j.Kube, j.newClaim(owners), true)
 	}
-	// The namespace's quota still counts the old claim, but the quota of the new class does not.
-	if err == nil || kubectl.IsExisting(err) || exceedsQuota(err) && !strings.Contains(err.Error(), ".storageclass.storage.k8s.io/") {
+	switch {
+	case err == nil, kubectl.IsExisting(err):
 		return nil
+	case exceedsQuota(err): // the dry run counts both claims
+		return j.checkQuotas(ctx)
 	}
 	return fmt.Errorf("cannot replace the claim: %w", err)
-}
-
-func exceedsQuota(err error) bool {
-	return kubectl.IsForbidden(err) && strings.Contains(err.Error(), "exceeded quota")
 }
 
 // checkClassOfClaim reports a claim that a controller or a GitOps tool has recreated from its old manifest.

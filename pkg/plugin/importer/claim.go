@@ -13,7 +13,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// savedClaim is what a claim keeps, other than its name. Its dataSource would fill it again, so that is dropped.
+// savedClaim is what a claim keeps, other than its name. That includes all immutable fields but its class and its volume,
+// because its manifest could not be applied again without them.
 type savedClaim struct {
 	UID         string            `json:"uid"`
 	Labels      map[string]string `json:"labels,omitempty"`
@@ -23,10 +24,37 @@ type savedClaim struct {
 	VolumeMode  string            `json:"volumeMode"`
 	Requests    map[string]string `json:"requests"`
 	Limits      map[string]string `json:"limits,omitempty"`
+	// No provisioner or populator acts on these three for a claim that names its volume.
+	DataSource    kubectl.Fields `json:"dataSource,omitempty"`
+	DataSourceRef kubectl.Fields `json:"dataSourceRef,omitempty"`
+	Selector      kubectl.Fields `json:"selector,omitempty"`
+	// Managers is the value for managedFields.
+	Managers []kubectl.Fields `json:"managers,omitempty"`
 }
 
-// droppedDomains has the annotations in which Kubernetes records the old binding and the old manifest.
-var droppedDomains = []string{"pv.kubernetes.io", "volume.kubernetes.io", "volume.beta.kubernetes.io", "volume.alpha.kubernetes.io", "kubectl.kubernetes.io"}
+const (
+	// boundByController is on a claim whose volumeName comes from Kubernetes, and not from its manifest.
+	boundByController = "pv.kubernetes.io/bound-by-controller"
+	lastApplied       = "kubectl.kubernetes.io/last-applied-configuration"
+)
+
+// bindingDomains has the annotations in which Kubernetes records a binding.
+var bindingDomains = []string{"pv.kubernetes.io", "volume.kubernetes.io", "volume.beta.kubernetes.io", "volume.alpha.kubernetes.io"}
+
+// isAboutBinding reports whether an annotation describes the binding or its import, and so does not apply to the next one.
+func isAboutBinding(key string) bool {
+	return key == annotation || slices.Contains(bindingDomains, path.Dir(key))
+}
+
+func save(c *kubectl.Claim, volumeMode string) savedClaim {
+	annotations := maps.Clone(c.Annotations)
+	maps.DeleteFunc(annotations, func(key, _ string) bool { return isAboutBinding(key) && key != boundByController })
+	return savedClaim{
+		UID: c.UID, Labels: c.Labels, Annotations: annotations, Owners: c.OwnerReferences, Managers: withoutVolumeName(c.ManagedFields),
+		AccessModes: c.Spec.AccessModes, VolumeMode: volumeMode, Requests: c.Spec.Resources.Requests, Limits: c.Spec.Resources.Limits,
+		DataSource: c.Spec.DataSource, DataSourceRef: c.Spec.DataSourceRef, Selector: c.Spec.Selector,
+	}
+}
 
 var accessModes = map[string]volume.AccessMode{
 	"ReadWriteOnce": volume.SingleNodeWriter, "ReadWriteOncePod": volume.SingleNodeSingleWriter,
@@ -42,12 +70,14 @@ func (j *job) withCurrentClaim() journal {
 	if !next.isUnderWay() { // later, the policy is the import's own Retain
 		next.Policy = pv.Spec.ReclaimPolicy
 	}
-	next.Claim = savedClaim{c.UID, c.Labels, maps.Clone(c.Annotations), c.OwnerReferences, c.Spec.AccessModes, pv.Spec.VolumeMode, c.Spec.Resources.Requests, c.Spec.Resources.Limits}
-	maps.DeleteFunc(next.Claim.Annotations, func(key, _ string) bool { return key == annotation || slices.Contains(droppedDomains, path.Dir(key)) })
+	next.Claim = save(c, pv.Spec.VolumeMode)
 	if earlier := j.journal.Claim; next.isUnderWay() && earlier.UID != c.UID { // someone may have recreated it from a bare manifest
 		next.Claim.UID, next.Claim.Labels, next.Claim.Annotations = earlier.UID, merged(earlier.Labels, c.Labels), merged(earlier.Annotations, next.Claim.Annotations)
 		if len(c.OwnerReferences) == 0 {
 			next.Claim.Owners = earlier.Owners
+		}
+		if wasCreatedByTarn(c) {
+			next.Claim.Managers = earlier.Managers
 		}
 	}
 	next.Capacity = pv.Spec.Capacity.Storage
@@ -69,16 +99,17 @@ func (j *job) newClaim(owners []kubectl.Fields) kubectl.Fields {
 	saved := j.journal.Claim
 	spec := kubectl.Fields{
 		"accessModes": saved.AccessModes, "volumeMode": saved.VolumeMode, "resources": kubectl.Fields{"requests": saved.Requests, "limits": saved.Limits},
-		"storageClassName": j.journal.Class, "volumeName": j.journal.Request.Source.VolumeName(),
+		"storageClassName": j.nextClass(), "volumeName": j.nextVolume(),
+		"dataSource": saved.DataSource, "dataSourceRef": saved.DataSourceRef, "selector": saved.Selector,
 	}
-	if _, to := j.ends(); to != nil {
-		spec["storageClassName"], spec["volumeName"] = to.Spec.StorageClassName, to.Name
-		if to.Spec.AttributesClass != "" {
-			spec["volumeAttributesClassName"] = to.Spec.AttributesClass
-		}
+	if _, to := j.ends(); to != nil && to.Spec.AttributesClass != "" {
+		spec["volumeAttributesClassName"] = to.Spec.AttributesClass
 	}
+	// `kubectl create` would replace this annotation by the new claim, so secureClaim adds it later.
+	annotations := maps.Clone(saved.Annotations)
+	delete(annotations, lastApplied)
 	return kubectl.Fields{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "spec": spec, "metadata": kubectl.Fields{
-		"namespace": j.name().Namespace, "name": j.name().Claim, "labels": saved.Labels, "annotations": saved.Annotations, "ownerReferences": owners,
+		"namespace": j.name().Namespace, "name": j.name().Claim, "labels": saved.Labels, "annotations": annotations, "ownerReferences": owners,
 	}}
 }
 
@@ -163,7 +194,11 @@ func (j *job) secureClaim(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, metadata := range []kubectl.Fields{complete, {"annotations": kubectl.Fields{annotation: nil}}} {
+	final := kubectl.Fields{"annotations": kubectl.Fields{annotation: nil}}
+	if wasCreatedByTarn(j.claim) && len(saved.Managers) > 0 {
+		final["managedFields"] = saved.Managers
+	}
+	for _, metadata := range []kubectl.Fields{complete, final} {
 		claim, err := kubectl.Patch[kubectl.Claim](ctx, j.Kube, j.claim.Meta, metadata, nil)
 		if err != nil {
 			return err

@@ -37,6 +37,8 @@ type world struct {
 	version int
 	// isMoved and hasSnapshot describe the dataset.
 	isMoved, hasSnapshot bool
+	// wasReturned is true once an undo has ended.
+	wasReturned bool
 	// beforeChange runs before each call that changes something. Its error stands for a killed command.
 	beforeChange func() error
 	// recreated is the manifest of a claim that a GitOps tool applies whenever the claim is missing.
@@ -204,6 +206,8 @@ func (w *world) change(verb, key, body string) error {
 	case verb == "create" && w.objects[key] != nil:
 		return serverError("AlreadyExists")
 	case verb != "delete":
+		removesJournal := strings.Contains(body, `"`+annotation+`":null`)
+		w.wasReturned = w.wasReturned || key == oldKey && removesJournal
 		w.write(key, body)
 	case key == zvKey && w.get(key, "metadata finalizers") != "":
 		w.t.Fatal("zfs-localpv destroys a dataset")

@@ -63,6 +63,8 @@ type job struct {
 	// idle is the reason why there is nothing to do.
 	idle             string
 	obstacles, notes []string
+	// edits lists what the user must change in the manifests.
+	edits []string
 }
 
 // Run checks all selected claims, and then works on those without an obstacle. A failure does not stop the others.

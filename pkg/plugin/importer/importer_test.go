@@ -40,7 +40,7 @@ func (w *world) complete(action Action) {
 		w.t.Errorf("after %s: moved %t, snapshot %t, volume %v", action, w.isMoved, w.hasSnapshot, w.objects[key])
 	}
 	w.want(key, "spec claimRef uid", w.get(claimKey, "metadata uid"))
-	w.want(key, "spec persistentVolumeReclaimPolicy", "Delete")
+	w.want(key, "spec persistentVolumeReclaimPolicy", w.finalPolicy())
 	w.want(claimKey, "spec storageClassName", class)
 	w.want(claimKey, "metadata labels app", "db")
 	w.want(claimKey, "metadata annotations "+annotation, "")
@@ -50,6 +50,14 @@ func (w *world) complete(action Action) {
 	for _, key := range gone {
 		w.want(key, "metadata name", "")
 	}
+}
+
+// finalPolicy returns the reclaim policy of the claim's volume after a command.
+func (w *world) finalPolicy() string {
+	if w.wasReturned {
+		return retain
+	}
+	return "Delete"
 }
 
 // atEachChange repeats a test for each change of a command. The test reports whether the command has got that far.
@@ -94,11 +102,11 @@ func TestClaimKeepsItsMetadata(t *testing.T) {
 		w.complete(Import)
 		w.want(claimKey, "metadata ownerReferences", owners)
 		w.want(claimKey, "metadata annotations", "map[note:kept]")
-		w.want(claimKey, "spec dataSource", "")
+		w.want(claimKey, "spec dataSource name", "seed")
 		w.want(newKey, "spec mountOptions", "[noatime]")
 		w.want(newKey, "spec csi nodeStageSecretRef name", "data")
 
-		w.put(newKey, "spec: {capacity: {storage: 2Gi}, persistentVolumeReclaimPolicy: Retain}")
+		w.put(newKey, "spec: {capacity: {storage: 2Gi}}")
 		w.wantOutput(Undo, "returned")
 		w.want(oldKey, "spec capacity storage", "2Gi")
 		w.want(oldKey, "spec persistentVolumeReclaimPolicy", retain)
@@ -138,7 +146,7 @@ func TestObstaclesChangeNothing(t *testing.T) {
 func TestDryRunChangesNothing(t *testing.T) {
 	w := newWorld(t)
 	w.beforeChange = kill
-	if out := w.run(Import, func(im *Importer) { im.IsDryRun = true }); !strings.HasSuffix(out, "shop/data  tank/pvc-"+uuid+"  ready\n<nil>") {
+	if out := w.run(Import, func(im *Importer) { im.IsDryRun = true }); !strings.Contains(out, "shop/data  tank/pvc-"+uuid+"  ready\n") || !strings.HasSuffix(out, "<nil>") {
 		t.Error(out)
 	}
 }

@@ -62,7 +62,7 @@ func (j *job) name() volume.Owner { return j.journal.Request.Claim }
 // The journal comes last. A command that takes over writes the journal first, and then changes the other objects. So a
 // change that is conditional on the versions from this reading fails, unless it precedes that command's work.
 func (j *job) read(ctx context.Context) error {
-	claim, claimErr := kubectl.Get[kubectl.Claim](ctx, j.Kube, j.name().Namespace, j.name().Claim)
+	claim, claimErr := kubectl.Get[kubectl.Claim](ctx, j.Kube, j.name().Namespace, j.name().Claim, kubectl.WithManagers)
 	ours, oursErr := kubectl.Get[kubectl.Volume](ctx, j.Kube, "", j.journal.Request.Source.VolumeName())
 	theirs, theirsErr := kubectl.Get[kubectl.Volume](ctx, j.Kube, "", j.journal.OldVolume)
 	stored, err := readJournal(theirs, ours)
@@ -99,6 +99,22 @@ func (j *job) ends() (from, to *kubectl.Volume) {
 		return j.ours, j.theirs
 	}
 	return j.theirs, j.ours
+}
+
+// nextClass returns the class that the claim gets.
+func (j *job) nextClass() string {
+	if _, to := j.ends(); to != nil {
+		return to.Spec.StorageClassName
+	}
+	return j.journal.Class
+}
+
+// nextVolume returns the name of the PersistentVolume that the claim gets.
+func (j *job) nextVolume() string {
+	if _, to := j.ends(); to != nil {
+		return to.Name
+	}
+	return j.journal.Request.Source.VolumeName()
 }
 
 // isBoundTo needs both references, because a tenant can set a claim's volumeName to any name.

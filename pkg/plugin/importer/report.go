@@ -11,7 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// printPlan writes a row for each claim, followed by its obstacles and notes.
+// printPlan writes a row for each claim, followed by its obstacles, notes and edits.
 func printPlan(out io.Writer, jobs []*job) error {
 	table, details := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0), ""
 	rows := "CLAIM\tDATASET\tSTATE\n"
@@ -21,7 +21,7 @@ func printPlan(out io.Writer, jobs []*job) error {
 			state = "blocked"
 		}
 		rows += fmt.Sprintf("%s\t%s\t%s\n", volume.EscapeLine(j.name().String()), volume.EscapeLine(cmp.Or(j.answer.Dataset, "-")), state)
-		details += j.lines("", j.obstacles...) + j.lines("note: ", j.notes...)
+		details += j.lines("", j.obstacles...) + j.lines("note: ", j.notes...) + j.lines("edit: ", j.edits...)
 	}
 	if details != "" {
 		rows += "\n" + details

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/plugin/kubectl"
 	"github.com/tarn-csi/tarn/pkg/takeover"
@@ -41,6 +42,18 @@ func (j *job) isCandidate(s Selection) bool {
 	return j.theirs == nil || j.theirs.Annotations[annotation] != "" || j.Action == Import && (isOfOldDriver(j.theirs) || s.OldClass != "")
 }
 
+// reachesDataOf reports whether another PersistentVolume, of any driver, leads to the dataset of an old one. It ignores
+// the server, which can have many names, because a UUID in a path or in a target's name already identifies the dataset.
+func reachesDataOf(other, old kubectl.Volume) bool {
+	name, target := old.Spec.CSI.VolumeHandle, old.Spec.CSI.VolumeAttributes["iqn"]
+	spec, attributes := other.Spec, other.Spec.CSI.VolumeAttributes
+	paths := []string{spec.NFS.Path, spec.HostPath.Path, spec.Local.Path, attributes["share"], attributes["subDir"], attributes["subdir"]}
+	hasSameHandle := spec.CSI.Driver == old.Spec.CSI.Driver && spec.CSI.VolumeHandle == name
+	hasSamePath := slices.ContainsFunc(paths, func(p string) bool { return strings.Contains("/"+p+"/", "/"+name+"/") })
+	hasSameTarget := target != "" && strings.EqualFold(cmp.Or(spec.ISCSI.IQN, attributes["iqn"]), target)
+	return hasSameHandle || hasSamePath || hasSameTarget
+}
+
 // jobOf returns nil for a volume without a claim, and for the second volume of an import.
 func (im *Importer) jobOf(pv kubectl.Volume, all []kubectl.Volume) *job {
 	stored, err := readJournal(&pv)
@@ -60,7 +73,7 @@ func (im *Importer) jobOf(pv kubectl.Volume, all []kubectl.Volume) *job {
 		return j
 	}
 	for _, other := range all {
-		if im.Action == Import && isOfOldDriver(&pv) && other.Name != pv.Name && other.Spec.CSI.Driver == pv.Spec.CSI.Driver && other.Spec.CSI.VolumeHandle == pv.Spec.CSI.VolumeHandle {
+		if im.Action == Import && isOfOldDriver(&pv) && other.Name != pv.Name && reachesDataOf(other, pv) {
 			j.addObstacles(fmt.Errorf("the PersistentVolume %s has the same dataset: set its policy to Retain, and delete it", other.Name))
 		}
 	}

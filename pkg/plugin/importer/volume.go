@@ -52,7 +52,7 @@ func (j *job) reserve(ctx context.Context) error {
 	if to == nil {
 		err = j.createVolume(ctx, false)
 	} else {
-		name, err = to.Name, j.patch(ctx, to, kubectl.Fields{"pv.kubernetes.io/bound-by-controller": nil}, j.reservation())
+		name, err = to.Name, j.patch(ctx, to, kubectl.Fields{boundByController: nil}, j.reservation())
 	}
 	if err != nil {
 		return err
@@ -86,6 +86,8 @@ func (j *job) endImport(ctx context.Context) error {
 	return j.store(ctx, j.theirs, next, retain)
 }
 
+// endUndo leaves the old PersistentVolume retained. A tool whose manifest still has Tarn's class can replace the claim,
+// and the old driver has no trash.
 func (j *job) endUndo(ctx context.Context) error {
 	if err := j.secureClaim(ctx); err != nil {
 		return err
@@ -93,16 +95,14 @@ func (j *job) endUndo(ctx context.Context) error {
 	if err := j.deleteVolume(ctx, j.ours); err != nil {
 		return err
 	}
-	policy, class := j.journal.Policy, j.claim.Spec.StorageClassName
-	isMisplaced := class == j.journal.Class && class != j.journal.OldClass
-	if isMisplaced { // the tool that has recreated the claim may replace it again, and the old driver has no trash
-		policy = retain
+	if err := j.patch(ctx, j.theirs, kubectl.Fields{annotation: nil}, kubectl.Fields{"persistentVolumeReclaimPolicy": retain}); err != nil {
+		return err
 	}
-	err := j.patch(ctx, j.theirs, kubectl.Fields{annotation: nil}, kubectl.Fields{"persistentVolumeReclaimPolicy": policy})
-	if err == nil && isMisplaced {
+	class := j.claim.Spec.StorageClassName
+	if isMisplaced := class == j.journal.Class && class != j.journal.OldClass; isMisplaced {
 		j.addObstacles(fmt.Errorf("it has its data, but has returned with Tarn's class %q, so its PersistentVolume keeps the policy Retain", class))
 	}
-	return err
+	return nil
 }
 
 // deleteVolume removes a retained PersistentVolume, if it exists.

@@ -13,6 +13,12 @@ import (
 // Fields is a part of an object, for JSON.
 type Fields = map[string]any
 
+// FieldManager is the name under which the API server records the plugin's changes. kubectl's default would not do:
+// Flux takes over the fields of each manager named kubectl*, and removes those that git lacks (fluxcd/flux2#2386).
+const FieldManager = "tarn"
+
+const managerFlag = "--field-manager=" + FieldManager
+
 func send(ctx context.Context, c Caller, body any, args ...string) error {
 	text, err := json.Marshal(body)
 	if err == nil {
@@ -24,9 +30,9 @@ func send(ctx context.Context, c Caller, body any, args ...string) error {
 // Create creates an object. A dry run checks the user's rights and the cluster's policies.
 func Create(ctx context.Context, c Caller, object Fields, isDryRun bool) error {
 	if isDryRun {
-		return send(ctx, c, object, "create", "--dry-run=server")
+		return send(ctx, c, object, "create", managerFlag, "--dry-run=server")
 	}
-	return send(ctx, c, object, "create")
+	return send(ctx, c, object, "create", managerFlag)
 }
 
 // Delete begins the deletion of an object, if it exists. It adds no finalizer.
@@ -75,7 +81,7 @@ func Patch[T Object](ctx context.Context, c Caller, read Meta, metadata, spec Fi
 		return nil, err
 	}
 	var kind T
-	if err := Decode(ctx, c, &result, "patch", kind.resource(), "--namespace="+read.Namespace, "--type=merge", "--output=json", "--patch-file="+file.Name(), "--", read.Name); err != nil {
+	if err := Decode(ctx, c, &result, "patch", kind.resource(), "--namespace="+read.Namespace, "--type=merge", managerFlag, "--output=json", "--patch-file="+file.Name(), "--", read.Name); err != nil {
 		return nil, fmt.Errorf("cannot change %s %s: %w", kind.resource(), read.Name, err)
 	}
 	return result, nil

@@ -109,10 +109,11 @@ func Decode(ctx context.Context, c Caller, into any, args ...string) error {
 }
 
 // Get returns an object, or nil if it does not exist. namespace is empty for an object of the whole cluster.
-func Get[T Object](ctx context.Context, c Caller, namespace, name string) (*T, error) {
+func Get[T Object](ctx context.Context, c Caller, namespace, name string, flags ...string) (*T, error) {
 	var kind T
 	var found *T
-	if err := Decode(ctx, c, &found, "get", kind.resource(), "--namespace="+namespace, "--output=json", "--ignore-not-found", "--", name); err != nil {
+	args := slices.Concat([]string{"get", kind.resource(), "--namespace=" + namespace, "--output=json", "--ignore-not-found"}, flags, []string{"--", name})
+	if err := Decode(ctx, c, &found, args...); err != nil {
 		return nil, cannotRead("get "+kind.resource()+" "+name, err)
 	}
 	return found, nil

@@ -15,7 +15,12 @@ type Meta struct {
 	ResourceVersion                         string
 	Finalizers                              []string
 	OwnerReferences                         []Fields
+	// ManagedFields is read only with the flag WithManagers.
+	ManagedFields []Fields `json:",omitempty"`
 }
+
+// WithManagers is the flag for Get that reads Meta.ManagedFields.
+const WithManagers = "--show-managed-fields"
 
 // IsDeleted reports whether the deletion of the object has begun.
 func (m Meta) IsDeleted() bool { return m.DeletionTimestamp != "" }
@@ -44,9 +49,11 @@ func (c Conditions) Get(name string) Condition {
 type Claim struct {
 	Meta `json:"metadata"`
 	Spec struct {
-		StorageClassName, VolumeName string
-		AccessModes                  []string
-		Resources                    struct{ Requests, Limits map[string]string }
+		StorageClassName, VolumeName        string
+		AccessModes                         []string
+		Resources                           struct{ Requests, Limits map[string]string }
+		AttributesClass                     string `json:"volumeAttributesClassName"`
+		DataSource, DataSourceRef, Selector Fields
 	}
 	Status struct {
 		Phase    string
@@ -63,10 +70,16 @@ type Volume struct {
 		StorageClassName string
 		ClaimRef         Reference
 		CSI              struct {
-			Driver, VolumeHandle string
-			VolumeAttributes     map[string]string
-			ReadOnly             bool
+			Driver, VolumeHandle, FSType string
+			VolumeAttributes             map[string]string
+			ReadOnly                     bool
 		}
+		NFS, HostPath, Local struct{ Path string }
+		ISCSI                struct{ IQN string }
+		NodeAffinity         struct {
+			Required struct{ NodeSelectorTerms []NodeTerm }
+		}
+		MountOptions    []string
 		Capacity        struct{ Storage string }
 		AccessModes     []string
 		VolumeMode      string
@@ -159,10 +172,26 @@ type SnapshotContent struct {
 
 func (SnapshotContent) resource() string { return "volumesnapshotcontents.snapshot.storage.k8s.io" }
 
+// SnapshotClass is a VolumeSnapshotClass.
+type SnapshotClass struct {
+	Meta   `json:"metadata"`
+	Driver string
+}
+
+func (SnapshotClass) resource() string { return "volumesnapshotclasses.snapshot.storage.k8s.io" }
+
+// Quota is a ResourceQuota.
+type Quota struct {
+	Meta   `json:"metadata"`
+	Status struct{ Hard, Used map[string]string }
+}
+
+func (Quota) resource() string { return "resourcequotas" }
+
 // ZFSVolume is zfs-localpv's record of a dataset.
 type ZFSVolume struct {
 	Meta `json:"metadata"`
-	Spec struct{ OwnerNodeID, PoolName, VolumeType, Capacity string }
+	Spec struct{ OwnerNodeID, PoolName, VolumeType, Capacity, Shared string }
 }
 
 func (ZFSVolume) resource() string { return "zfsvolumes.zfs.openebs.io" }

@@ -22,6 +22,7 @@ type Workload struct {
 			Meta `json:"metadata"`
 			Spec PodSpec
 		}
+		VolumeClaimTemplates []Claim
 	}
 	Status struct {
 		DesiredNumberScheduled int

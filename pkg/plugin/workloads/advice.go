@@ -1,7 +1,6 @@
 package workloads
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -53,7 +52,7 @@ func script(steps []step, flags []string) (lines []string) {
 
 func (a *Advice) add(c chain, ownsClaim bool) {
 	top := c.top()
-	m := managerOf(top)
+	m := managerOf(top.Meta)
 	note := top.String()
 	if m.name != "" {
 		note += ", managed by " + m.name
@@ -123,36 +122,4 @@ func on(o object, verb string, args ...string) step {
 
 func patch(o object, format, value string) step {
 	return on(o, "patch", "--type=merge", "-p", fmt.Sprintf(format, value))
-}
-
-// manager is a program that applies a workload's manifest.
-type manager struct {
-	name          string
-	pause, resume []step
-	// needsHand describes how to pause it, if Tarn knows no command for that.
-	needsHand string
-}
-
-func managerOf(o object) manager {
-	for _, kind := range []struct{ group, name string }{{"helm", "HelmRelease"}, {"kustomize", "Kustomization"}} {
-		name, namespace := o.Labels[kind.group+".toolkit.fluxcd.io/name"], o.Labels[kind.group+".toolkit.fluxcd.io/namespace"]
-		if resource := strings.ToLower(kind.name); name != "" && namespace != "" {
-			return manager{
-				name:  fmt.Sprintf("Flux's %s %s/%s", kind.name, namespace, name),
-				pause: []step{{"flux", "-n", namespace, "suspend", resource, name}}, resume: []step{{"flux", "-n", namespace, "resume", resource, name}},
-			}
-		}
-	}
-	// Argo CD's ID has the form APPLICATION:GROUP/KIND:NAMESPACE/NAME.
-	if application, _, _ := strings.Cut(o.Annotations["argocd.argoproj.io/tracking-id"], ":"); application != "" {
-		return manager{name: "Argo CD's application " + application, needsHand: "first turn off its automatic sync"}
-	}
-	if release := o.Annotations["meta.helm.sh/release-name"]; release != "" {
-		return manager{name: "the Helm release " + release}
-	}
-	// Argo CD can also track by a label. Its default one is common in charts too, but Helm would have set the annotation.
-	if application := cmp.Or(o.Labels["argocd.argoproj.io/instance"], o.Labels["app.kubernetes.io/instance"]); application != "" {
-		return manager{name: application, needsHand: "if that is an application of Argo CD, first turn off its automatic sync"}
-	}
-	return manager{}
 }

@@ -35,6 +35,7 @@ completes() {
 }
 returns() {
   exits 0 -n lab "$1" --undo
+  kubectl patch pv "$(old-volume lab "$1")" -p '{"spec": {"persistentVolumeReclaimPolicy": "Delete"}}' >&2
   are-unchanged lab "$1"
   has-note "$1" "$(old-dataset lab "$1")"
 }

@@ -7,6 +7,7 @@ mounts() { in-pod shop <<<"grep -E '^$2 /data/$1 $3 ' /proc/mounts" >&2; }
 
 import-five-claims() {
   exits 0 -n shop files cache --storage-class tarn-nfs
+  said 'cache: note: it loses its node affinity.*files: edit: set storageClassName to tarn-nfs'
   exits 0 -n shop --from-class zfs-iscsi --storage-class tarn-ext4
   exits 0 -n shop queue --storage-class tarn-local
   are-imported shop tarn-nfs files cache
@@ -31,6 +32,8 @@ a-pod-finds-its-data-with-Tarn() {
 
 undo-the-imports() {
   exits 0 -n shop --undo
+  for name in "${shop[@]}"; do prints '^Retain$' field shop "pv/$(old-volume shop "$name")" .spec.persistentVolumeReclaimPolicy; done
+  grep -oP 'kubectl patch pv [^`]+' said.txt | bash -e >&2
   are-unchanged shop "${shop[@]}"
   prints @before-tarn on-host zfs list -t snapshot "$(old-dataset shop db)"
   prints "/dev/zvol/$(old-dataset shop db)" on-host cat /etc/rtslib-fb-target/saveconfig.json

@@ -35,7 +35,7 @@ a-clone-passes-the-claims-with-obstacles() {
   exits 1 -n attic ledger payroll restored --storage-class tarn-nfs
   are-unchanged attic ledger
   are-imported attic tarn-nfs restored payroll
-  prints '^$' field attic pvc/restored .spec.dataSource
+  prints '^monday$' field attic pvc/restored .spec.dataSource.name
   exits 0 -n attic photos --storage-class tarn-nfs --leave-snapshots
   are-imported attic tarn-nfs photos
   grep -q "^tank/csi/$(new-volume attic photos)@snapshot-" now/host
