@@ -307,6 +307,11 @@ k8s: build ## [25 min] Test Tarn in a real Kubernetes cluster with a VM node (th
 k8s-manifests: build ## [5 min] Apply every overlay and the chart to a real API server (the first part of k8s)
 	hack/k8s/run manifests
 
+.PHONY: owners
+owners: build plugin ## [8 min] Deploy claims with kubectl, Flux and Helm around imports and restores, without a VM (SCENARIOS=Import selects)
+	kubernetes=$$(hack/k8s/binaries); tools=$$(hack/owner-tools); TARN_KUBERNETES=$$kubernetes TARN_OWNER_TOOLS=$$tools \
+		CGO_ENABLED=0 $(GO) test -tags owners -count 1 -v -timeout 1h -run '^TestOwners$$/$(SCENARIOS)' ./test/owners
+
 .PHONY: k8s-nvme
 k8s-nvme: build ## [15 min] Turn NVMe on in a real cluster, and test a dead node and the life of a claim
 	hack/k8s/run nvme

@@ -50,6 +50,12 @@ func (p piece) on(images string) piece {
 	return p
 }
 
+// needing replaces the targets that build the piece's tools.
+func (p piece) needing(tools string) piece {
+	p.tools = strings.Fields(tools)
+	return p
+}
+
 // core adds the piece to `make qualify-core`.
 func (p piece) core(promise string) piece {
 	p.promise = promise
