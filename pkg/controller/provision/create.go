@@ -32,7 +32,7 @@ type CreateRequest struct {
 	Assignment record.Assignment
 	Restored   record.Restored
 	Choice     record.Choice
-	// scheduled is empty, or names the scheduled snapshot of the source volume that provides the data.
+	// scheduled is empty, or names the scheduled snapshot or the safety snapshot of the source volume that provides the data.
 	scheduled string
 }
 

@@ -18,7 +18,8 @@ import (
 
 // CloneRequest holds the arguments of CloneScheduled.
 type CloneRequest struct {
-	// Volume is any name of a volume, and Snapshot is the short or full name of one of its scheduled snapshots.
+	// Volume is any name of a volume, and Snapshot is the short or full name of one of its scheduled snapshots,
+	// or of the safety snapshot of its import.
 	Volume   string `json:"volume"`
 	Snapshot string `json:"snapshot"`
 	// As is the new claim, as CLAIM, NAMESPACE/CLAIM or NAMESPACE/. It can be empty.
@@ -33,8 +34,8 @@ type Cloned struct {
 	Existed bool `json:"existed,omitempty"`
 }
 
-// CloneScheduled creates a volume from a scheduled snapshot. The volume has the current size and
-// parameters of its source, but no policy. A retry returns the same volume.
+// CloneScheduled creates a volume from a scheduled snapshot, or from the safety snapshot of an import. The
+// volume has the current size and parameters of its source, but no policy. A retry returns the same volume.
 func (pr *Provisioner) CloneScheduled(ctx context.Context, req CloneRequest) (Cloned, error) {
 	source, err := pr.findVolume(ctx, req.Volume)
 	if err != nil {
@@ -60,12 +61,37 @@ func (pr *Provisioner) CloneScheduled(ctx context.Context, req CloneRequest) (Cl
 	return Cloned{v, missing == nil}, nil
 }
 
-func (req CloneRequest) createRequest(source *record.Volume) (CreateRequest, error) {
-	at, isScheduled := record.ScheduledTime(strings.TrimSpace(req.Snapshot))
-	of, _, isFull := zfs.CutSnapshot(strings.TrimSpace(req.Snapshot))
-	if !isScheduled || isFull && !slices.Contains([]string{"", source.ID.String(), source.Dataset.Name}, of) {
-		return CreateRequest{}, fault.New(fault.Invalid, "%q is not a scheduled snapshot of this volume: use one from `tarn snapshots %s`", volume.Printable(req.Snapshot), source.ID)
+// snapshotOf returns the short name of the requested snapshot, and the part that it has in the name of a clone.
+func (req CloneRequest) snapshotOf(source *record.Volume) (name string, key any, _ error) {
+	name = strings.TrimSpace(req.Snapshot)
+	of, short, isFull := zfs.CutSnapshot(name)
+	if isFull {
+		name = short
 	}
+	isOfSource := !isFull || slices.Contains([]string{"", source.ID.String(), source.Dataset.Name}, of)
+	switch at, isScheduled := record.ScheduledTime(name); {
+	case isOfSource && isScheduled:
+		return record.ScheduledName(at), at.Unix(), nil
+	case isOfSource && name == record.ImportSnapshot:
+		return name, name, nil
+	}
+	return "", nil, fault.New(fault.Invalid, "%q is not a scheduled snapshot of this volume, or its snapshot %s: use such a snapshot from `tarn snapshots %s`",
+		volume.Printable(req.Snapshot), record.ImportSnapshot, source.ID)
+}
+
+// needsCopy reports whether a snapshot is copied even without --full. A linked clone of the safety snapshot would block
+// the undo of the import, and outlast its finish. A copy would lose a key that the administrator manages, though.
+func needsCopy(source *record.Volume, snapshot string) bool {
+	hasAdminKey := source.Dataset.EncryptionRoot() == source.Dataset.Name && !source.Params.Encrypted
+	return snapshot == record.ImportSnapshot && !hasAdminKey
+}
+
+func (req CloneRequest) createRequest(source *record.Volume) (CreateRequest, error) {
+	snapshot, key, err := req.snapshotOf(source)
+	if err != nil {
+		return CreateRequest{}, err
+	}
+	req.Full = req.Full || needsCopy(source, snapshot)
 	like, why := source.Recoverable()
 	if why != "" {
 		return CreateRequest{}, fault.New(fault.Precondition, "cannot clone volume %s: %s", source.ID, why)
@@ -74,7 +100,7 @@ func (req CloneRequest) createRequest(source *record.Volume) (CreateRequest, err
 	if err != nil {
 		return CreateRequest{}, err
 	}
-	sum := sha256.Sum256(fmt.Append(nil, source.UUID, at.Unix(), owner, req.Full))
+	sum := sha256.Sum256(fmt.Append(nil, source.UUID, key, owner, req.Full))
 	owner.Volume = fmt.Sprintf("clone-%x", sum[:12])
 	params := source.Params
 	params.Pool, params.Full = source.ID.Pool, req.Full
@@ -82,7 +108,7 @@ func (req CloneRequest) createRequest(source *record.Volume) (CreateRequest, err
 	return CreateRequest{
 		Name: owner.Volume, Size: volume.Range{RequiredBytes: source.ClaimedBytes()}, Capabilities: like.Capabilities,
 		Parameters: class.Merge(params.Canonical(), record.OwnerParameters(owner)), Mutable: mutableOf(source),
-		Source: volume.Source{VolumeID: source.ID.String()}, scheduled: record.ScheduledName(at),
+		Source: volume.Source{VolumeID: source.ID.String()}, scheduled: snapshot,
 	}, nil
 }
 

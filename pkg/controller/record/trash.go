@@ -40,6 +40,9 @@ func ReadTrashMark(d zfs.Dataset) *TrashMark {
 // the last writes.
 func (r *Volume) IsGuarded() bool { return r.MayRebind() || r.Trash != nil && r.Trash.IsClaimed }
 
+// ImportSnapshot is the short name of the safety snapshot of an import.
+const ImportSnapshot = "tarn-import"
+
 // HasOpenImport reports whether the volume's import can still be undone. Such a volume always goes into the trash, and
 // does not expire there, because a GitOps tool can delete its claim in order to change the class.
 func (r *Volume) HasOpenImport() bool {
