@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"path"
+	"regexp"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -74,6 +75,11 @@ func newInstanceTag(naming volume.IQNScheme) instanceTag {
 func (m instanceTag) hba() string { return path.Join(coreDir, fmt.Sprintf("iblock_%d", m.number)) }
 
 func (m instanceTag) prefix() string { return "tarn-" + m.digits + "-" }
+
+var backstorePattern = regexp.MustCompile(`^tarn-[0-9a-f]{8}-[0-9a-f]{32}$`)
+
+// IsBackstoreName reports whether a backstore belongs to any instance of Tarn.
+func IsBackstoreName(name string) bool { return backstorePattern.MatchString(name) }
 
 // backstoreUUID returns the volume UUID in a backstore name, or false if the backstore does
 // not belong to this instance.

@@ -5,6 +5,7 @@
 package oldtarget
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
 	"path"
@@ -104,6 +105,23 @@ func (k Kernel) EmptyTargets() (names []string, _ error) {
 		}
 	}
 	return names, err
+}
+
+// DevicesOf returns the devices that a target serves, or the name of a backstore that has no device. iSCSI names ignore case.
+func (k Kernel) DevicesOf(target string) (devices []string, _ error) {
+	luns, err := k.below(fabricDir, "", "tpgt_", "lun", "lun_")
+	for _, lun := range luns {
+		if !strings.EqualFold(Disk{LUN: lun}.Target(), target) {
+			continue
+		}
+		links, listErr := k.List(lun, configfs.Link, "")
+		err = errors.Join(err, listErr)
+		for _, link := range links {
+			device, readErr := k.Read(link.Target + "/udev_path")
+			devices, err = append(devices, cmp.Or(device, path.Base(link.Target))), errors.Join(err, readErr)
+		}
+	}
+	return devices, err
 }
 
 // Find returns nil if the device has no backstore. It refuses a target that serves anything else too.
