@@ -113,6 +113,12 @@ func (d Dataset) Local(name string) (string, bool) {
 	return p.Value, true
 }
 
+// IsSettable reports whether a property applies to the dataset, and has a source. Statistics lack a source.
+func (d Dataset) IsSettable(name string) bool {
+	p, applies := d.properties[name]
+	return applies && p.Source != "-"
+}
+
 // IsReceived reports whether a property's value comes from `zfs receive`.
 func (d Dataset) IsReceived(name string) bool { return d.properties[name].Source == "received" }
 

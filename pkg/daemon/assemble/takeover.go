@@ -3,6 +3,8 @@ package assemble
 import (
 	"context"
 	"errors"
+	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,10 +18,12 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/adopt"
 	"github.com/tarn-csi/tarn/pkg/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/export/lio"
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/ha/blockers"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/takeover/mover"
+	"github.com/tarn-csi/tarn/pkg/takeover/oldtarget"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -46,13 +50,41 @@ func (h hostDevices) Filesystem(ctx context.Context, device string) (fsType, wha
 func Mover(c config.Config, volumes *controller.Service, runner *run.Runner, log logrus.FieldLogger) (*mover.Mover, error) {
 	name, nameErr := os.Hostname()
 	client, err := zfs.New(runner, c.OperationTimeout)
-	if err := errors.Join(nameErr, err); err != nil {
+	naming, namingErr := c.Naming()
+	if err := errors.Join(nameErr, err, namingErr); err != nil {
 		return nil, err
 	}
+	isTarnTarget := func(name string) bool {
+		_, isOurs := naming.UUID(name)
+		return isOurs
+	}
 	return &mover.Mover{
-		Parents: c.ImportFrom, HostNames: []string{strings.ToLower(name), c.HostName, c.NodeName},
+		Parents: c.ImportFrom, HostNames: []string{strings.ToLower(name), c.HostName, c.NodeName}, Resolve: resolveName, Addresses: ownAddresses,
 		Volumes: volumes, Adopter: Adopter(volumes, runner), ZFS: client, Zvols: newOpener(client, runner, log), NFS: nfsd.NewReleaser(),
-		Runner: runner, Users: blockers.Describe, DeviceUsers: blockdev.New(runner).Users, Log: log,
+		ExportsFile: "/etc/exports", Users: blockers.Describe, DeviceUsers: blockdev.New(runner).Users, Log: log,
 		Configfs: configfs.NewHost(configfs.Root), ConfigfsLock: configfs.NewLock(filepath.Join(lock.Dir(c.RunDir), configfs.LockName)),
+		Saver: oldtarget.Saver{
+			Runner: runner, BootFiles: oldtarget.BootFiles, LockFile: oldtarget.LockFile, ScratchDir: filepath.Join(lock.Dir(c.RunDir), "targetcli"),
+			IsTarnTarget: isTarnTarget, IsTarnBackstore: lio.IsBackstoreName,
+		},
 	}, nil
+}
+
+func resolveName(ctx context.Context, name string) ([]netip.Addr, error) {
+	list, err := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
+	for i, a := range list {
+		list[i] = a.Unmap().WithZone("")
+	}
+	return list, err
+}
+
+func ownAddresses() (list []netip.Addr, _ error) {
+	all, err := net.InterfaceAddrs()
+	for _, address := range all {
+		if network, isIP := address.(*net.IPNet); isIP {
+			a, _ := netip.AddrFromSlice(network.IP) // an invalid address matches no name
+			list = append(list, a.Unmap())
+		}
+	}
+	return list, err
 }

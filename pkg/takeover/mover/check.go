@@ -97,12 +97,7 @@ func (c *call) checkDestination(ctx context.Context, v volume.Volume) error {
 	if protocol := v.Context[volume.ContextProtocol]; protocol == volume.ISCSI && !c.Volumes.Publisher().IsLocalOnly() {
 		c.addObstacles(c.kernel(ctx).CheckPortals(p.Endpoints(protocol)))
 	}
-	switch root := c.dataset.EncryptionRoot(); {
-	case root == c.dataset.Name:
-		c.note("%s keeps its own key, which you must still load after each boot, and on any other host that gets the pool", root)
-	case root == "" && parent.EncryptionRoot() != "":
-		c.note("the volume stays unencrypted, although %s is encrypted", p.Parent)
-	}
+	c.noteChanges(parent, v.CapacityBytes)
 	return nil
 }
 

@@ -1,10 +1,8 @@
 package mover
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"net"
 	"slices"
 	"strings"
 
@@ -103,25 +101,4 @@ func (c *call) liveVolume() (*record.Volume, error) {
 		return nil, refusal("the imported volume has been deleted or rebound, and is now %s: see `tarn trash list` and `tarn volumes`", c.dataset.Name)
 	}
 	return record.ParseUsable(volume.ID{Pool: c.pool.Name, Component: c.Source.VolumeName()}, c.dataset)
-}
-
-// checkHost refuses a dataset that may be a copy. Tools such as syncoid keep the names and properties, so only the old
-// driver's objects show which machine has the live data.
-func (c *call) checkHost(ctx context.Context) error {
-	if c.IsHostChosen || c.GUID != "" || c.Source.Node != "" && (c.Source.Node == c.HostNode || slices.Contains(c.HostNames, c.Source.Node)) {
-		return nil
-	}
-	doubt := refusal("the old driver uses %s, which does not seem to be this host, so %s may be a copy: if it is the live data, import this claim alone with --host",
-		volume.Printable(cmp.Or(c.Source.Node, c.Source.Server)), c.dataset.Name)
-	if c.Source.Server == "" {
-		return doubt
-	}
-	theirs, lookupErr := net.DefaultResolver.LookupIP(ctx, "ip", c.Source.Server)
-	ours, err := net.InterfaceAddrs()
-	for _, address := range ours {
-		if own, ok := address.(*net.IPNet); ok && slices.ContainsFunc(theirs, own.IP.Equal) {
-			return nil
-		}
-	}
-	return errors.Join(doubt, lookupErr, err)
 }

@@ -4,28 +4,22 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // safetySnapshot has the data as the old driver left it. It counts as another tool's snapshot, so no schedule expires it.
-const safetySnapshot = "@tarn-import"
+const safetySnapshot = "@" + record.ImportSnapshot
 
 // keptSnapshot starts the name of a safety snapshot after an undo.
 const keptSnapshot = "@before-tarn."
-
-// changedProperties lists what an adoption or a publication can change, other than the shares.
-var changedProperties = []string{"canmount", "devices", "mountpoint", "quota", "refquota", "setuid", "sync", "volmode"}
-
-// pinnedProperties must not change with the parent. For example, ACLs would no longer apply under acltype=off.
-var pinnedProperties = []string{"aclinherit", "aclmode", "acltype", "checksum", "compression", "copies", "dnodesize", "recordsize", "xattr"}
 
 func (c *call) prepare(ctx context.Context) error {
 	if c.pool != nil {
@@ -91,34 +85,4 @@ func (c *call) moveInto(ctx context.Context, p *pool.Pool, id volume.ID) error {
 	p.Index.SetClaim(r.Dataset.Name, index.Claim{Owner: request.As, Assignment: r.Assignment()})
 	_, err = p.ListVolumes(ctx) // starts the schedules before the next reconcile
 	return errors.Join(err, c.Volumes.Trash().PrepareFor(ctx, p, r.Policy))
-}
-
-// detachFromParent pins the inherited properties, and removes a quota, which would cap expansions and count snapshots.
-func (c *call) detachFromParent(ctx context.Context, p *pool.Pool) error {
-	parent, err := c.ZFS.Get(ctx, p.Parent)
-	// The options of a mount hide some properties, so read them again after the unmount.
-	if err := cmp.Or(err, c.reload(ctx, c.dataset.Name)); err != nil {
-		return err
-	}
-	var list []zfs.Setting
-	for _, name := range pinnedProperties {
-		value, applies := c.dataset.Stored(name)
-		if other, _ := parent.Stored(name); applies && value != other {
-			list = append(list, zfs.Setting{Name: name, Value: value})
-		}
-	}
-	sync, _ := c.dataset.Value("sync")
-	if inherited, _ := parent.Value("sync"); inherited == "disabled" && sync != inherited {
-		if c.isDisk() {
-			sync = "always" // a publication would choose this, but only over an inherited value
-		}
-		list = append(list, zfs.Setting{Name: "sync", Value: sync})
-	}
-	if c.dataset.Bytes("quota") > 0 {
-		list = append(list, zfs.Setting{Name: "quota", Value: "none"})
-	}
-	if err := c.remember(ctx, slices.Concat(changedProperties, pinnedProperties)...); err != nil || len(list) == 0 {
-		return err
-	}
-	return pool.WrapError(c.ZFS.SetAll(ctx, c.dataset.Name, list), "set the properties of %s", c.dataset.Name)
 }

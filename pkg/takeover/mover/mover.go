@@ -7,6 +7,7 @@ package mover
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -15,17 +16,30 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/adopt"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/export/configfs"
-	"github.com/tarn-csi/tarn/pkg/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/takeover"
+	"github.com/tarn-csi/tarn/pkg/takeover/oldtarget"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
+
+// ZFS has the methods of zfs.Client that a Mover needs.
+type ZFS interface {
+	pool.ZFS
+	MountedAt(ctx context.Context, dataset string) (dir string, isMounted bool, err error)
+	Unmount(ctx context.Context, dir string) error
+	MountAndShare(ctx context.Context, dataset string) error
+}
+
+// NFS has the methods of nfsd.Releaser that a Mover needs.
+type NFS interface {
+	CheckIdle(dir string) error
+	ReleaseFilesystem(ctx context.Context, dir string, alive []netip.Addr) error
+}
 
 // Mover answers the steps of an import.
 type Mover struct {
@@ -33,13 +47,18 @@ type Mover struct {
 	Parents []string
 	// HostNames has the names under which a cluster can list this machine.
 	HostNames []string
+	// Resolve returns the addresses of a name or of a literal address, and Addresses returns those of this machine.
+	Resolve   func(ctx context.Context, name string) ([]netip.Addr, error)
+	Addresses func() ([]netip.Addr, error)
 
 	Volumes *controller.Service
 	Adopter *adopt.Adopter
-	ZFS     *zfs.Client
+	ZFS     ZFS
 	Zvols   *zvol.Opener
-	NFS     *nfsd.Releaser
-	Runner  *run.Runner
+	NFS     NFS
+	// ExportsFile is /etc/exports, except in tests.
+	ExportsFile string
+	Saver       oldtarget.Saver
 	// Users describes the processes and the additional mounts that use a dataset.
 	Users func(dataset string) ([]string, error)
 	// DeviceUsers describes the targets and devices that hold a block device.

@@ -31,16 +31,16 @@ func (c *call) checkOldShare(ctx context.Context) error {
 	if dir != mountpoint {
 		return refusal("%s is still mounted at %s: wait until its pod is gone", c.dataset.Name, dir)
 	}
-	return cmp.Or(c.NFS.CheckIdle(dir), checkOtherExports(dir))
+	return cmp.Or(c.NFS.CheckIdle(dir), c.checkOtherExports(dir))
 }
 
 // checkOtherExports finds the lines of /etc/exports that would outlast sharenfs=off.
-func checkOtherExports(dir string) error {
-	files, err := filepath.Glob("/etc/exports.d/*.exports")
+func (c *call) checkOtherExports(dir string) error {
+	files, err := filepath.Glob(c.ExportsFile + ".d/*.exports")
 	if err != nil {
 		return err
 	}
-	for _, file := range append(files, "/etc/exports") {
+	for _, file := range append(files, c.ExportsFile) {
 		text, err := os.ReadFile(file)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

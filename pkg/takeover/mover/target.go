@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/export/configfs"
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/takeover/oldtarget"
@@ -42,16 +41,33 @@ func (c *call) checkOldTarget(ctx context.Context) error {
 		return errors.Join(findErr, err)
 	case len(users) > 0:
 		return refusal("%s is still used by %s", c.dataset.Name, volume.ShortList(users))
-	case disk == nil && c.Source.Share != "" && !c.IsHostChosen:
-		return refusal("no target serves %s, so it may be a copy, and an undo could not serve it: restore the target, or import this claim alone with --host", c.dataset.Name)
 	case disk == nil:
-		return nil
+		return c.checkUnserved(ctx)
 	case !strings.EqualFold(disk.Target(), c.Source.Share):
 		return refusal("the target %s serves %s, but its PersistentVolume does not name that target", disk.Target(), c.dataset.Name)
 	case c.IsBlock && disk.Attributes["block_size"] != sectorBytes:
 		return refusal("the old target has sectors of %s bytes instead of %s, which would break a partition table: copy the data instead", disk.Attributes["block_size"], sectorBytes)
 	}
 	return c.kernel(ctx).CheckIdle(*disk)
+}
+
+// checkUnserved checks a zvol that no target serves. democratic-csi can give a new claim the existing target of an
+// earlier one (democratic-csi#44). The claim's data is then on that target's zvol, and its own zvol is blank.
+func (c *call) checkUnserved(ctx context.Context) error {
+	if c.Source.Share == "" {
+		return nil
+	}
+	devices, err := c.kernel(ctx).DevicesOf(c.Source.Share)
+	switch {
+	case err != nil:
+		return err
+	case len(devices) > 0:
+		return refusal("the claim's target %s serves %s instead of %s, so the claim's data is probably there: take the zvol with the data over with `tarn adopt`",
+			volume.Printable(c.Source.Share), volume.ShortList(devices), c.dataset.Name)
+	case !c.IsHostChosen:
+		return refusal("no target serves %s, so it may be a copy, and an undo could not serve it: restore the target, or import this claim alone with --host", c.dataset.Name)
+	}
+	return nil
 }
 
 func (c *call) detachTarget(ctx context.Context) (err error) {
@@ -88,7 +104,10 @@ func (c *call) changeTarget(ctx context.Context, change func(oldtarget.Kernel) e
 	}
 	if doubt != nil {
 		c.note("the targets were not saved for the next boot, because %v: check them, and then run `targetcli saveconfig`", doubt)
-	} else if _, err := c.Runner.Run(ctx, run.Cmd{Tool: "targetcli", Args: []string{"saveconfig"}}); err != nil {
+		return nil
+	}
+	err = c.Saver.Save(ctx, c.journal.Disk.Target())
+	if err != nil {
 		c.note("run `targetcli saveconfig` on the storage host before its next boot, because Tarn could not: %v", err)
 	}
 	return nil
@@ -104,7 +123,8 @@ func (c *call) checkTargetsComplete(ctx context.Context) error {
 	journals, err := c.ZFS.FindByProperty(ctx, volume.PropImport)
 	imports := strings.Join(slices.Collect(maps.Keys(journals)), "")
 	for _, name := range empty {
-		if err == nil && !strings.Contains(imports, "/"+name+"/") {
+		isExpected := c.Saver.IsTarnTarget(name) || strings.Contains(imports, "/"+name+"/")
+		if err == nil && !isExpected {
 			return fmt.Errorf("the target %s has no disk", name)
 		}
 	}

@@ -203,7 +203,8 @@ func (c *call) restoreProperties(ctx context.Context) error {
 		c.note("the quota of %s counts snapshots, so it has grown by their %s", c.dataset.Name, volume.Size(held).Rounded())
 	}
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
-		if now, _ := c.dataset.Own(name); now != wanted[name] {
+		now, isOwn := c.dataset.Own(name)
+		if isRestored := now == wanted[name] && isOwn == (now != ""); !isRestored {
 			if err := c.restoreProperty(ctx, name, wanted[name]); err != nil {
 				return pool.WrapError(err, "restore the property %s of %s", name, c.dataset.Name)
 			}

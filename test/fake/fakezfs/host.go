@@ -99,6 +99,21 @@ func (f *ZFS) Mount(ctx context.Context, dataset, dir string, atime bool) error 
 	})
 }
 
+// MountAndShare implements mover.ZFS. The fake has no shares.
+func (f *ZFS) MountAndShare(ctx context.Context, dataset string) error {
+	return do0(ctx, f, "mount", dataset, func() error {
+		n, err := f.find(dataset)
+		if err != nil || n.mountedAt != "" {
+			return err
+		}
+		dir, _, _ := f.value(n, "mountpoint")
+		if canmount, _, _ := f.value(n, "canmount"); canmount == "off" || !strings.HasPrefix(dir, "/") {
+			return refuse(nil, "cannot mount '%s': no mountpoint set, or 'canmount' property is set to 'off'", dataset)
+		}
+		return f.mount(n, dir)
+	})
+}
+
 // MountNew implements controller.Host.
 func (f *ZFS) MountNew(ctx context.Context, dataset, dir string, atime bool) error {
 	return f.Mount(ctx, dataset, dir, atime)

@@ -1,0 +1,58 @@
+package mover
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+)
+
+// noteChanges names what changes on the host when the dataset becomes a volume of the given size below a parent.
+func (c *call) noteChanges(parent zfs.Dataset, sizeBytes int64) {
+	c.note("the dataset becomes %s/%s: update any tool that selects it by its name or its parent, such as sanoid", parent.Name, c.Source.VolumeName())
+	c.noteProperties(planProperties(c.dataset, parent, c.Source.VolumeName()))
+	if !c.isDisk() {
+		c.noteQuota(sizeBytes)
+	}
+	switch root := c.dataset.EncryptionRoot(); {
+	case root == c.dataset.Name:
+		c.note("%s keeps its own key, which you must still load after each boot, and on any other host that gets the pool", root)
+	case root == "" && parent.EncryptionRoot() != "":
+		c.note("the volume stays unencrypted, although %s is encrypted", parent.Name)
+	}
+}
+
+func (c *call) noteProperties(plan propertyPlan) {
+	var kept, changed []string
+	for _, s := range plan.kept {
+		kept = append(kept, s.Name+"="+volume.Printable(s.Value))
+	}
+	for _, p := range plan.changes {
+		switch p.name {
+		case "sharenfs":
+			c.note("its NFS share ends, so only the cluster's nodes can mount it")
+		case "sharesmb":
+			c.note("its SMB share ends")
+		default:
+			changed = append(changed, fmt.Sprintf("%s from %s to %s", p.name, cmp.Or(volume.Printable(p.from), "unset"), volume.Printable(p.to)))
+		}
+	}
+	if len(kept) > 0 {
+		c.note("it keeps these inherited properties, as its own: %s", strings.Join(kept, ", "))
+	}
+	if len(changed) > 0 {
+		c.note("these properties change: %s", strings.Join(changed, ", "))
+	}
+}
+
+func (c *call) noteQuota(sizeBytes int64) {
+	size := volume.Size(sizeBytes).Rounded()
+	switch quota := c.dataset.Bytes("quota"); {
+	case quota > 0:
+		c.note("a refquota of %s replaces its quota of %s, so snapshots no longer count", size, volume.Size(quota).Rounded())
+	case c.dataset.Bytes("refquota") != sizeBytes:
+		c.note("it gets a refquota of %s", size)
+	}
+}
