@@ -1,0 +1,45 @@
+package mover_test
+
+import (
+	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/takeover"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/inprocess/rig"
+)
+
+func TestOnlyTheOldDriversHostIsAccepted(t *testing.T) {
+	for name, c := range map[string]struct {
+		hostName, server, resolvesTo, node string
+		isAccepted                         bool
+	}{
+		"own address":                       {"nas", rig.Address, rig.Address, "", true},
+		"any name of an own address":        {"nas", "storage.example", rig.Address, "", true},
+		"own name on Debian":                {"nas", "nas", "127.0.1.1", "", true},
+		"own full name on Debian":           {"nas", "NAS.example.", "127.0.1.1", "", true},
+		"own short name beside localhost":   {"nas.example", "nas", "::1", "", true},
+		"own node":                          {"nas", "", "", "nas", true},
+		"another node":                      {"backup", "", "", "nas", false},
+		"backup host":                       {"backup", "nas", "192.0.2.99", "", false},
+		"backup host with the same label":   {"nas.offsite.example", "nas.example", "192.0.2.99", "", false},
+		"backup host that lacks the name":   {"nas", "nas", "unknown", "", false},
+		"alias that any machine can have":   {"backup", "storage", "127.0.1.1", "", false},
+		"localhost":                         {"backup", "localhost", "127.0.0.1", "", false},
+		"localhost on a host without name":  {"localhost.localdomain", "localhost", "127.0.0.1", "", false},
+		"name below localhost":              {"nas", "nas.localhost", "127.0.0.1", "", false},
+		"loopback address":                  {"backup", "127.0.0.1", "127.0.0.1", "", false},
+		"loopback address as a node's name": {"127.0.0.1", "127.0.0.1", "127.0.0.1", "", false},
+		"loopback address of IPv6":          {"backup", "::1", "::1", "", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHost(t, volume.NFS)
+			h.names, h.resolved = []string{c.hostName, ""}, map[string]string{c.server: c.resolvesTo}
+			h.request.Source.Server, h.request.Source.Node = c.server, c.node
+			if !c.isAccepted {
+				h.wantRefusal(takeover.CheckImport, "may be a copy")
+				h.request.IsHostChosen = true
+			}
+			h.do(takeover.CheckImport)
+		})
+	}
+}
