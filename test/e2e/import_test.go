@@ -8,13 +8,13 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/takeover"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
@@ -46,8 +46,9 @@ func admitImports(t *testing.T) {
 
 func newForeignVolume(t *testing.T, k kind, number int, options ...string) *foreignVolume {
 	name := fmt.Sprintf("pvc-00000000-0000-0000-0000-%012d", number)
+	server := must[string](t, "read the host's name")(os.Hostname()) // a guest resolves it to 127.0.1.1, as Debian does
 	v := &foreignVolume{adoption{t, k, host.Pool.Name + "/k8s/" + name}, takeover.Request{
-		Source: takeover.Source{Name: name, Server: realdaemon.Address, IsDisk: k.fsType != ""},
+		Source: takeover.Source{Name: name, Server: server, IsDisk: k.fsType != ""},
 		Claim:  volume.Owner{Namespace: "shop", Claim: "data"}, Cluster: "production", SizeBytes: 64 << 20,
 		Modes: []volume.AccessMode{volume.SingleNodeWriter}, Parameters: maps.Clone(k.parameters),
 	}}
@@ -103,7 +104,71 @@ func TestImport(t *testing.T) {
 	admitImports(t)
 	t.Run("Share", importShare)
 	t.Run("Target", importTarget)
+	t.Run("Properties", importProperties)
 	t.Run("Neighbours", importBesideNeighbours)
+}
+
+// setUntilEnd sets properties, and inherits them again at the end of a test.
+func setUntilEnd(t *testing.T, dataset string, properties ...string) {
+	realhost.Sh(t, "zfs", slices.Concat([]string{"set"}, properties, []string{dataset})...)
+	t.Cleanup(func() {
+		for _, p := range properties {
+			name, _, _ := strings.Cut(p, "=")
+			realhost.Sh(t, "zfs", "inherit", name, dataset)
+		}
+	})
+}
+
+// settableValues returns the effective values of a dataset's properties, without statistics and Tarn's own.
+func settableValues(t *testing.T, dataset string) map[string]string {
+	values := map[string]string{}
+	for line := range strings.Lines(realhost.Sh(t, "zfs", "get", "-Hp", "-o", "property,value", "-s", "local,default,inherited,temporary", "all", dataset)) {
+		if name, value, _ := strings.Cut(strings.TrimSpace(line), "\t"); !strings.HasPrefix(name, volume.PropPrefix) {
+			values[name] = value
+		}
+	}
+	return values
+}
+
+// importProperties compares all properties that the real ZFS has. It also clones the safety snapshot before the undo.
+func importProperties(t *testing.T) {
+	setUntilEnd(t, host.Pool.Name+"/k8s", "sync=always", "logbias=throughput", "snapdir=visible", "aclmode=passthrough", "xattr=sa", "atime=off", "autobackup:offsite=true")
+	setUntilEnd(t, host.Pool.Parent(), "primarycache=metadata", "dedup=on", "relatime=on", "special_small_blocks=4096", "com.sun:auto-snapshot=false")
+	realhost.Sh(t, "zfs", "set", "snapshot_limit=1000", host.Pool.Parent()) // gives the parent counts with the source "local"
+	defer realhost.Sh(t, "zfs", "set", "snapshot_limit=none", host.Pool.Parent())
+	for i, options := range [][]string{{"-o", "refquota=64M", "-o", "canmount=on", "-o", "quota=none"}, {"-sV", "64M"}} {
+		v := newForeignVolume(t, kinds[i], 4+i, options...)
+		v.request.Source = takeover.Source{Name: v.request.Source.Name, IsDisk: v.isDisk(), Node: v.request.Source.Server}
+		if v.isDisk() {
+			realhost.Sh(t, "mkfs.ext4", "-q", realhost.Device(t, v.dataset))
+		}
+		v.whileMounted(func(dir string) { keep(t, dir) })
+		own, before := v.ownProperties(), settableValues(t, v.dataset)
+		notes, _ := v.try(takeover.CheckImport, nil)
+		t.Log(notes)
+
+		l := v.take()
+		for name, value := range settableValues(t, l.datasetName()) {
+			isNamed := strings.Contains(notes, name+" from ") || strings.HasSuffix(name, "_count")
+			if value != before[name] && !isNamed {
+				t.Errorf("%s has changed from %q to %q without a note", name, before[name], value)
+			}
+		}
+		if got := l.zfsProperty("autobackup:offsite"); got != "true" {
+			t.Errorf("autobackup:offsite is %q", got)
+		}
+		name := regexp.MustCompile(`clone-[0-9a-f]+`).FindString(tarn(t, "clone", l.id, "tarn-import", "--storage-class", "any"))
+		l.stopPod()
+		v.wantAnswer(takeover.Return, nil, "@before-tarn.")
+		realhost.Sh(t, "zfs", "destroy", v.dataset+"@%")
+		if got := v.ownProperties(); got != own {
+			t.Errorf("the undo has left\n%s\nwant\n%s", got, own)
+		}
+		clone := newTestVolume(t, v.kind, name, "p/"+name, v.kind.parameters)
+		clone.up()
+		v.wantFiles(clone.target(), "kept")
+		clone.down()
+	}
 }
 
 func importBesideNeighbours(t *testing.T) {
@@ -131,6 +196,7 @@ func importShare(t *testing.T) {
 	if err := open.Close(); err != nil {
 		t.Fatal(err)
 	}
+	v.wantAnswer(takeover.CheckImport, func(r *takeover.Request) { r.Source.Server = "localhost" }, "does not seem to be this host")
 	v.wantAnswer(takeover.Prepare, func(r *takeover.Request) { r.GUID = "1" }, "no storage host offers")
 	v.wantAnswer(takeover.Prepare, func(r *takeover.Request) { r.Source.Name = "photos" }, "not named pvc-UUID")
 	v.wantAnswer(takeover.Move, nil, "has undone the import")
@@ -184,6 +250,11 @@ func importTarget(t *testing.T) {
 	before := state()
 	v.wantAnswer(takeover.CheckImport, func(r *takeover.Request) { r.Source.Share += "2" }, "another iscsiPort", "does not name that target")
 	realhost.Sh(t, "rmdir", oldGroup+"/np/0.0.0.0:3260")
+	blank := newForeignVolume(t, kinds[3], 6, "-sV", "64M")
+	realhost.Device(t, blank.dataset)
+	blank.wantAnswer(takeover.CheckImport, func(r *takeover.Request) {
+		r.Source.IsDisk, r.Source.Share, r.IsBlock, r.IsHostChosen = true, oldTarget, true, true
+	}, "serves /dev/zvol/"+v.dataset+" instead")
 
 	l := v.take()
 	l.stopPod()
