@@ -55,6 +55,8 @@ func planProperties(d, parent zfs.Dataset, volumeName string) (plan propertyPlan
 		next, _ := parent.Stored(name)
 		_, isOwn := d.Own(name)
 		adopted, isAdopted := adoptedValues[d.Type()][name]
+		isInheritable := passesOn(d, name) && (isUserProperty(name) || passesOn(parent, name))
+		isNewlyPassedOn := !isKnown && isUserProperty(name) && passesOn(parent, name)
 		switch {
 		case isAdopted:
 			plan.addChange(name, now, adopted)
@@ -65,9 +67,9 @@ func planProperties(d, parent zfs.Dataset, volumeName string) (plan propertyPlan
 		case isOwn:
 		case name == "sync":
 			plan.addSync(d, now, next)
-		case !isKnown && isUserProperty(name) && passesOn(parent, name): // ZFS cannot hide a user property from a child
+		case isNewlyPassedOn: // ZFS cannot hide a user property from a child
 			plan.addChange(name, "", next)
-		case isKnown && now != next && passesOn(d, name) && (isUserProperty(name) || passesOn(parent, name)):
+		case isKnown && isInheritable && now != next:
 			plan.kept = append(plan.kept, zfs.Setting{Name: name, Value: now})
 		}
 	}
@@ -83,17 +85,19 @@ func (p *propertyPlan) addChange(name, from, to string) {
 // addSync plans an inherited value of sync. It never makes a weak value the dataset's own, because Tarn would take that
 // for the administrator's choice, and a crash of the host would then lose confirmed writes.
 func (p *propertyPlan) addSync(d zfs.Dataset, now, next string) {
-	isDisk := d.Type() == zfs.Volume
+	isDisk, isUnsafeNext := d.Type() == zfs.Volume, next == "disabled"
+	isWeak := now == "disabled" || now == "standard" && isDisk
 	switch {
-	case now == "disabled" && isDisk && next == "standard", now == "standard" && isDisk && next != "disabled":
-		p.addChange("sync", now, "always") // inherited, or set by the first publication over the network
+	case !isWeak && now != next:
+		p.kept = append(p.kept, zfs.Setting{Name: "sync", Value: now})
+	case !isWeak:
+	case isDisk && !isUnsafeNext: // the disk inherits sync=always, or gets it with its first writer on the network
+		p.addChange("sync", now, "always")
 	case now == "disabled":
 		p.addChange("sync", now, next)
-	case now == "standard" && isDisk: // no publication replaces an inherited sync=disabled
+	default: // no publication replaces an inherited sync=disabled
 		p.addChange("sync", now, "always")
 		p.imposed = append(p.imposed, zfs.Setting{Name: "sync", Value: "always"})
-	case now != next:
-		p.kept = append(p.kept, zfs.Setting{Name: "sync", Value: now})
 	}
 }
 

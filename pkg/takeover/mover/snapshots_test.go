@@ -56,7 +56,8 @@ func TestFinishKeepsTheSnapshotOfADeletedVolume(t *testing.T) {
 	h.importClaim()
 	h.DeleteAll(newName)
 	h.wantNotes(h.do(takeover.Finish), "is in the trash")
-	if h.WantTrash(newName); !h.hasName("@tarn-import") {
+	h.WantTrash(newName)
+	if !h.hasName("@tarn-import") {
 		t.Error("the safety snapshot is gone")
 	}
 }
