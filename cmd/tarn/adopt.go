@@ -30,7 +30,7 @@ The replica of a volume keeps its parameters, its claim and its wrapped key.
 For the claims of democratic-csi and zfs-localpv, use "kubectl tarn import".`,
 		Example: `  tarn adopt tank/photos --protocol nfs --size 100Gi --config /etc/tarn/tarn.yaml
   tarn adopt tank/vm-disk --protocol iscsi --block --config /etc/tarn/tarn.yaml
-  tarn adopt tank/media --protocol nfs --as shop/media --storage-class tarn-nfs
+  tarn adopt tank/media --protocol nfs --as shop/media --storage-class tarn-nfs --pv-only
   tarn adopt tank/restored/pvc-1 --pv-yaml --storage-class tarn-nfs`,
 		Args: cobra.ExactArgs(1),
 	}
@@ -44,6 +44,7 @@ For the claims of democratic-csi and zfs-localpv, use "kubectl tarn import".`,
 	asPV := c.Flags().Bool("pv-yaml", false, "print the volume's PersistentVolume as YAML instead")
 	as := c.Flags().String("as", "", "record this NAMESPACE/CLAIM, and print its PersistentVolume and claim instead")
 	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "only check the dataset, and print the future volume's ID and size")
+	pvOnly := bindPVOnly(c)
 	load := bindConfigAndClasses(c, "with --as or --pv-yaml: storage class of the volume's claim")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cfg, classes, err := load()
@@ -56,6 +57,8 @@ For the claims of democratic-csi and zfs-localpv, use "kubectl tarn import".`,
 		switch {
 		case len(classes) > 0 && !*asPV && !hasClaim:
 			return errors.New("--storage-class requires --pv-yaml or --as")
+		case *pvOnly && !hasClaim:
+			return errors.New("--pv-only requires --as, which names the claim that the PersistentVolume is reserved for")
 		case hasClaim && (!volume.ValidSubdomain(req.As.Claim) || !volume.ValidSubdomain(req.As.Namespace) || strings.Contains(req.As.Namespace, ".")):
 			return fmt.Errorf("--as is %q; it must be NAMESPACE/CLAIM, such as shop/data", volume.Printable(*as))
 		}
@@ -77,7 +80,7 @@ For the claims of democratic-csi and zfs-localpv, use "kubectl tarn import".`,
 				return fmt.Errorf("%w; `tarn volumes --pv-yaml` prints the PersistentVolume", err)
 			}
 			if hasClaim {
-				return printBoundVolumes(c, c.OutOrStdout(), cfg.DriverName, classes, recovered)
+				return printBoundVolumes(c, c.OutOrStdout(), cfg.DriverName, classes, *pvOnly, recovered)
 			}
 			return printPersistentVolume(c, cfg.DriverName, recovered, classes)
 		}

@@ -26,6 +26,7 @@ func backupRestoreCommand() *cobra.Command {
 	all := f.Bool("all", false, "restore every claim that has a backup")
 	at := f.String("at", "", help.Flag("at"))
 	parseClasses := bindClasses(c, help.Flag("storage-class"))
+	pvOnly := bindPVOnly(c)
 	f.StringVar(&req.As, "as", "", help.Flag("as/restore"))
 	f.StringVar(&req.Pool, "to-pool", "", help.Flag("to-pool"))
 	f.StringVar(&req.KMS, "to-kms", "", help.Flag("to-kms"))
@@ -49,6 +50,8 @@ func backupRestoreCommand() *cobra.Command {
 			return errors.New("cannot combine --plaintext with --to-kms: pass only one of them")
 		case (req.To == "") != (len(req.Paths) == 0), req.To != "" && req.As+req.Pool+req.KMS != "":
 			return errors.New("single files need both --path and --to, without --as, --to-pool or --to-kms")
+		case *pvOnly && (req.To != "" || replacement.isOn()):
+			return errors.New("cannot combine --pv-only with --to, --replace or --undo, which print no manifests: omit it")
 		}
 		classes, err := parseClasses()
 		if err != nil {
@@ -80,7 +83,7 @@ func backupRestoreCommand() *cobra.Command {
 			for _, b := range r.Backups {
 				volumes = append(volumes, *b.Restored)
 			}
-			return errors.Join(printBackups(c.ErrOrStderr(), r), printBoundVolumes(c, w, s.service.Config.DriverName, classes, volumes...))
+			return errors.Join(printBackups(c.ErrOrStderr(), r), printBoundVolumes(c, w, s.service.Config.DriverName, classes, *pvOnly, volumes...))
 		})
 	})
 }
@@ -88,7 +91,7 @@ func backupRestoreCommand() *cobra.Command {
 // restoreKey identifies a detached restore by what the user has typed. The request would not do, because an age such
 // as 2d gives another time in each run.
 func restoreKey(c *cobra.Command) string {
-	names, ignored := slices.Sorted(slices.Values(c.Flags().Args())), []string{"detach", "cancel", "dry-run", "storage-class", "output", "json", "yes"}
+	names, ignored := slices.Sorted(slices.Values(c.Flags().Args())), []string{"detach", "cancel", "dry-run", "storage-class", "pv-only", "output", "json", "yes"}
 	if len(names) == 1 && strings.HasPrefix(names[0], c.Flag("namespace").Value.String()+"/") {
 		ignored = append(ignored, "namespace") // it repeats a part of the name
 	}

@@ -14,6 +14,7 @@ func cloneCommand() *cobra.Command {
 	var req provision.CloneRequest
 	c.Flags().StringVar(&req.As, "as", "", help.Flag("as/clone"))
 	c.Flags().BoolVar(&req.Full, "full", false, help.Flag("full"))
+	pvOnly := bindPVOnly(c)
 	load := bindConfigAndClasses(c, help.Flag("storage-class"))
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cfg, classes, err := load()
@@ -30,7 +31,7 @@ func cloneCommand() *cobra.Command {
 		} else {
 			c.PrintErrln("created", cloned.Volume.ID)
 		}
-		return printBoundVolumes(c, c.OutOrStdout(), cfg.DriverName, classes, cloned.Volume)
+		return printBoundVolumes(c, c.OutOrStdout(), cfg.DriverName, classes, *pvOnly, cloned.Volume)
 	}
 	return c
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/help"
 	"github.com/tarn-csi/tarn/pkg/kube"
 )
 
@@ -31,12 +32,25 @@ func bindConfigAndClasses(c *cobra.Command, usage string) func() (config.Config,
 	}
 }
 
+func bindPVOnly(c *cobra.Command) *bool {
+	return c.Flags().Bool("pv-only", false, help.Flag("pv-only"))
+}
+
 // printBoundVolumes prints PersistentVolumes and their claims to w, and the warnings to stderr.
-func printBoundVolumes(c *cobra.Command, w io.Writer, driver string, classes kube.Classes, volumes ...record.Recoverable) error {
+// With omitsClaims, stderr gets the rule by which each claim must bind instead.
+func printBoundVolumes(c *cobra.Command, w io.Writer, driver string, classes kube.Classes, omitsClaims bool, volumes ...record.Recoverable) error {
 	objects, warnings := kube.PersistentVolumes(driver, volumes, classes)
 	if slices.ContainsFunc(objects, func(o kube.PersistentVolume) bool { return o.Spec.ClaimRef != nil && o.Spec.StorageClass == "" }) {
 		warnings = append(warnings, "a claim without a storage class cannot grow: pass --storage-class")
 	}
 	printWarnings(c, warnings...)
-	return errors.Join(kube.WriteManifests(w, objects), kube.WriteBoundClaims(w, objects))
+	if !omitsClaims {
+		return errors.Join(kube.WriteManifests(w, objects), kube.WriteBoundClaims(w, objects))
+	}
+	for _, o := range objects {
+		if ref := o.Spec.ClaimRef; ref != nil {
+			c.PrintErrln("tarn:", help.BindingRule(ref.Namespace+"/"+ref.Name, o.Spec.Capacity.Storage, o.Spec.VolumeMode, o.Spec.AccessModes))
+		}
+	}
+	return kube.WriteManifests(w, objects)
 }

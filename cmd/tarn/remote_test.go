@@ -21,7 +21,7 @@ import (
 )
 
 func TestPluginHasTheFlagsOfEachCommand(t *testing.T) {
-	translated := map[string][]string{"backup restore": {"detach", "path", "to"}, "recover": {"cluster"}}
+	translated := map[string][]string{"backup restore": {"detach", "path", "pv-only", "to"}, "clone": {"pv-only"}, "recover": {"cluster"}}
 	for _, theirs := range leaves(cli.Root(nil)) {
 		path := strings.NewReplacer("kubectl tarn ", "", "import", "takeover").Replace(theirs.CommandPath())
 		if path == "choose" { // it only annotates claims

@@ -40,6 +40,7 @@ var flags = map[string]string{
 	"plaintext/files":       "read the names and files of an encrypted volume",
 	"plaintext/restore":     "restore encrypted volumes without encryption",
 	"problems":              "list only the volumes that have a health problem, or whose export is missing, incomplete, left over or in an unknown state",
+	"pv-only":               "omit the claims, because your own manifests create them",
 	"pv-yaml":               "print the PersistentVolumes of all namespaces as YAML",
 	"rebind":                "give the volume to the next claim with its name; --rebind=false turns that off",
 	"recursive":             "also list all subdirectories",

@@ -58,7 +58,7 @@ former data has left the trash.`,
 		tarn: variant{
 			about: `A restore ends with its command. With --detach, it continues in the daemon instead: the
 same command shows its progress again, and --cancel ends it.`,
-			examples: `{tarn} backup restore --all --storage-class nfs=tarn-nfs,iscsi=tarn-ext4
+			examples: `{tarn} backup restore --all --storage-class nfs=tarn-nfs,iscsi=tarn-ext4 --pv-only
 {tarn} backup restore shop/data --path reports/may.pdf --to /var/tmp/restored`,
 		},
 		plugin: variant{
@@ -69,7 +69,7 @@ shows its progress again, and --cancel ends it.
 
 ` + needsSelection,
 			examples: `{tarn} backup restore shop/data --as trial --apply
-{tarn} backup restore -A --storage-class nfs=tarn-nfs,iscsi=tarn-ext4 --apply
+{tarn} backup restore -A --storage-class nfs=tarn-nfs,iscsi=tarn-ext4 --pv-only --apply
 {tarn} backup restore shop/data --path reports/may.pdf --to restored`,
 		},
 	},

@@ -9,7 +9,8 @@ router all storage hosts.`
 	listsNamespace = `The command covers the current namespace, unless you pass -n or -A.`
 	needsSelection = `Name the claims, or pass -n NAMESPACE or -A.`
 	createsClaim   = `With --apply, the command creates the PersistentVolume and the claim instead of printing
-them. It never changes an existing object.`
+them. It never changes an existing object. If your own manifests have the claim, add
+--pv-only, and deploy them afterwards.`
 	snapshotForms = `SNAPSHOT is a name from "{tarn} snapshots {VOLUME}"`
 )
 

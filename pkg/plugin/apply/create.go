@@ -7,14 +7,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/tarn-csi/tarn/pkg/plugin/kubectl"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
+
+// fieldManager must not start with "kubectl", because Flux takes over the fields of such managers, and removes them.
+const fieldManager = "tarn"
 
 // Create creates the missing objects of the planned claims, and writes a line for each object.
 // It creates nothing if a manifest is invalid, but continues after a claim that fails.
@@ -23,6 +26,7 @@ func (p *Plan) Create(ctx context.Context, manifests []byte, out io.Writer) erro
 	if err == nil && len(pairs) == 0 {
 		return errors.New("cannot create a claim: the pod has printed no manifest")
 	}
+	p.hasListed = false
 	for _, objects := range pairs {
 		err = errors.Join(err, p.createPair(ctx, objects, out))
 	}
@@ -30,7 +34,7 @@ func (p *Plan) Create(ctx context.Context, manifests []byte, out io.Writer) erro
 }
 
 func (p *Plan) createPair(ctx context.Context, o pair, out io.Writer) error {
-	name := volume.Owner{Namespace: o.volume.Spec.ClaimRef.Namespace, Claim: o.volume.Spec.ClaimRef.Name}
+	name := o.volume.reservedFor()
 	at := slices.IndexFunc(p.wishes, func(w Wish) bool { return w.Claim == name })
 	if at < 0 || o.claim == nil {
 		return fmt.Errorf("volume %s has the unexpected claim %q: repeat the command without --apply to see its manifest", o.volume.Spec.CSI.Handle, name)
@@ -41,8 +45,10 @@ func (p *Plan) createPair(ctx context.Context, o pair, out io.Writer) error {
 		return err
 	}
 	class := cmp.Or(o.volume.Spec.Class, p.wishes[at].class)
+	awaitsVolume := p.OnlyVolumes && isWaiting(claim)
 	if claim != nil {
-		if claim.IsDeleted() || claim.Spec.VolumeName != o.volume.Metadata.Name {
+		hasVolume := !claim.IsDeleted() && claim.Spec.VolumeName == o.volume.Metadata.Name
+		if !hasVolume && !awaitsVolume {
 			return fmt.Errorf("volume %s has no claim: %w", o.volume.Spec.CSI.Handle, takenError(name))
 		}
 		class = claim.Spec.StorageClassName
@@ -57,10 +63,18 @@ func (p *Plan) createPair(ctx context.Context, o pair, out io.Writer) error {
 		class = pv.Spec.StorageClassName
 	}
 	o.volume.Spec.Class, o.claim.Spec.Class = class, class
-	o.claim.Metadata.Annotations = map[string]string{originAnnotation: p.wishes[at].Origin}
-	if err := p.createObject(ctx, o.volume, pv != nil, out); err != nil {
+	origin := map[string]string{originAnnotation: p.wishes[at].Origin}
+	if p.OnlyVolumes {
+		maps.Copy(origin, o.volume.Metadata.Annotations)
+		o.volume.Metadata.Annotations = origin
+	}
+	if awaitsVolume {
+		return p.createVolume(ctx, o.volume, pv != nil, out)
+	}
+	if err := p.createObject(ctx, o.volume, pv != nil, out); err != nil || p.OnlyVolumes {
 		return err
 	}
+	o.claim.Metadata.Annotations = origin
 	return p.createObject(ctx, o.claim, claim != nil, out)
 }
 
@@ -71,7 +85,7 @@ func (p *Plan) createObject(ctx context.Context, m *manifest, exists bool, out i
 		if err != nil {
 			return err
 		}
-		if _, err := p.Client.Output(ctx, bytes.NewReader(text), "create", "--filename=-"); err != nil {
+		if _, err := p.Client.Output(ctx, bytes.NewReader(text), "create", "--field-manager="+fieldManager, "--filename=-"); err != nil {
 			return fmt.Errorf("cannot create %s: %w\nthe volume is ready, so repeat the command to finish", name, err)
 		}
 		result = "created"

@@ -11,7 +11,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// originAnnotation holds Wish.Origin on a claim, so that a repeated command recognizes its own result.
+// originAnnotation holds Wish.Origin, so that a repeated command recognizes its own result.
+// It is on the claim, or on the PersistentVolume if the user's tool creates the claim.
 const originAnnotation = "tarn-csi.github.io/restored-from"
 
 // Wish describes a claim that a command is about to create.
@@ -41,7 +42,14 @@ func Rename(source volume.Owner, as string) volume.Owner {
 type Plan struct {
 	Client *kubectl.Client
 	Driver string
+	// OnlyVolumes leaves the claims to the user's tool. Note then receives the rule by which each of them must bind.
+	OnlyVolumes bool
+	Note        func(string)
+
 	wishes []Wish
+	// volumes caches the cluster's PersistentVolumes once for all calls of Add, and once for Create.
+	volumes   []kubectl.Volume
+	hasListed bool
 }
 
 // Add fails if a claim's namespace is missing, or if another volume has taken its name.
@@ -74,10 +82,14 @@ func takenError(claim volume.Owner) error {
 
 func (p *Plan) checkName(ctx context.Context, w Wish) (inPlace bool, err error) {
 	claim, err := kubectl.Get[kubectl.Claim](ctx, p.Client, w.Claim.Namespace, w.Claim.Claim)
-	if err != nil || claim == nil {
+	switch {
+	case err != nil:
 		return false, err
-	}
-	if claim.IsDeleted() || claim.Spec.VolumeName == "" {
+	case p.OnlyVolumes && isWaiting(claim):
+		return false, p.checkReservations(ctx, w)
+	case claim == nil:
+		return false, nil
+	case claim.IsDeleted() || claim.Spec.VolumeName == "":
 		return false, takenError(w.Claim)
 	}
 	pv, err := kubectl.Get[kubectl.Volume](ctx, p.Client, "", claim.Spec.VolumeName)
@@ -85,10 +97,15 @@ func (p *Plan) checkName(ctx context.Context, w Wish) (inPlace bool, err error) 
 		return false, err
 	}
 	inPlace = pv != nil && pv.IsReservedFor(*claim) && pv.Spec.CSI.Driver == p.Driver
-	if claim.Annotations[originAnnotation] == w.Origin || inPlace && pv.Spec.CSI.VolumeHandle == w.Handle {
+	if claim.Annotations[originAnnotation] == w.Origin || inPlace && p.isResultOf(w, *pv) {
 		return inPlace, nil
 	}
 	return false, takenError(w.Claim)
+}
+
+// isResultOf reports whether a PersistentVolume has the data that a wish selects.
+func (p *Plan) isResultOf(w Wish, pv kubectl.Volume) bool {
+	return pv.Spec.CSI.Driver == p.Driver && (pv.Annotations[originAnnotation] == w.Origin || pv.Spec.CSI.VolumeHandle == w.Handle)
 }
 
 // classOf returns "" unless the claim and its class exist, and the class belongs to the driver.

@@ -55,6 +55,9 @@ func (c *call) flag(name string) string {
 
 func (c *call) isOn(name string) bool { return c.flag(name) == "true" }
 
+// wantsData reports whether the user has chosen an output format.
+func (c *call) wantsData() bool { return c.flag("output") != "" || c.isOn("json") }
+
 func (c *call) note(text string) { c.cmd.PrintErrln("kubectl tarn:", volume.EscapeLine(text)) }
 
 func (c *call) pin(ctx context.Context) error {

@@ -24,17 +24,45 @@ func (c *call) clone(ctx context.Context) error {
 	if source.Claim != "" {
 		c.added = append(c.added, "--as="+claim.String()) // Tarn would start from the recorded claim, which can be outdated
 	}
-	if !c.isOn("apply") {
-		return c.pass(ctx)
-	}
 	if err := c.connect(ctx); err != nil {
 		return err
 	}
-	plan := &apply.Plan{Client: c.kube, Driver: c.installation.Driver}
+	if !c.isOn("apply") {
+		return c.runAndPrint(ctx)
+	}
+	plan := c.newPlan()
 	if err := plan.Add(ctx, apply.Wish{Source: source, Claim: claim, Origin: fmt.Sprintf("%s@%s full=%t", c.args[0], c.args[1], c.isOn("full"))}); err != nil {
 		return err
 	}
 	return c.runAndApply(ctx, plan)
+}
+
+func (c *call) newPlan() *apply.Plan {
+	return &apply.Plan{Client: c.kube, Driver: c.installation.Driver, OnlyVolumes: c.isOn("pv-only"), Note: c.note}
+}
+
+// runAndPrint drops the claims for --pv-only itself, because an older Tarn lacks that flag.
+func (c *call) runAndPrint(ctx context.Context) error {
+	printsManifests := !c.isOn("dry-run") && !c.wantsData()
+	if !c.isOn("pv-only") || !printsManifests {
+		return c.pass(ctx)
+	}
+	var manifests bytes.Buffer
+	result := c.runTarn(ctx, remote.Streams{Out: &manifests})
+	if !hasFinished(result) {
+		return result
+	}
+	volumes, rules, err := apply.DropClaims(manifests.Bytes(), c.installation.Driver)
+	if err == nil {
+		_, err = fmt.Fprint(os.Stdout, volumes)
+	}
+	if err != nil {
+		return errors.Join(err, result)
+	}
+	for _, rule := range rules {
+		c.note(rule)
+	}
+	return result
 }
 
 // runAndApply also creates the claims of a restore in which only some volumes have succeeded.

@@ -21,7 +21,7 @@ func (c *call) restoreFiles(ctx context.Context) error {
 	if len(c.args) != 1 || c.flag("path") == "" || c.flag("to") == "" {
 		return errors.New("single files need one claim, --path and --to")
 	}
-	if others := formatFlags(c.cmd.Flags(), "apply as cancel dry-run storage-class to-kms to-pool"+formats); len(others) > 0 {
+	if others := formatFlags(c.cmd.Flags(), "apply as cancel dry-run pv-only storage-class to-kms to-pool"+formats); len(others) > 0 {
 		return fmt.Errorf("cannot combine --path with %s", shell.Quote(others))
 	}
 	c.command, c.added = command{path: "files get", passed: fileSource, traits: needsRemote}, nil

@@ -11,7 +11,7 @@ func describeFlag(key string) string { return cmp.Or(ownFlags[key], help.Flag(ke
 
 var ownFlags = map[string]string{
 	"all":                  "with -n: select all claims of the namespace",
-	"apply":                "create the PersistentVolume and the claim, but never replace one",
+	"apply":                "create the PersistentVolume and, without --pv-only, the claim, but never replace one",
 	"detach":               "has no effect, because each restore continues without its command",
 	"empty":                "start without data",
 	"from/choose":          "take the data of the installation or cluster with this `NAME`",

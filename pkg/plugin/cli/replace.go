@@ -57,7 +57,7 @@ func (c *call) replace(ctx context.Context) error {
 	if err := c.prepareReplacement(ctx); err != nil {
 		return err
 	}
-	if c.isOn("cancel") || c.flag("output") != "" || c.isOn("json") {
+	if c.isOn("cancel") || c.wantsData() {
 		return c.runTarn(ctx, remote.Streams{Out: os.Stdout})
 	}
 	plan, err := c.runReplacementStep(ctx, "--dry-run")
@@ -80,12 +80,12 @@ func (c *call) replace(ctx context.Context) error {
 }
 
 func (c *call) prepareReplacement(ctx context.Context) error {
-	switch wantsData := c.flag("output") != "" || c.isOn("json"); {
-	case c.isOn("apply"):
-		return errors.New("a replacement changes no object, so it needs no --apply: omit it")
+	switch {
+	case c.isOn("apply") || c.isOn("pv-only"):
+		return errors.New("a replacement changes no object, so it needs no --apply or --pv-only: omit it")
 	case c.isOn("all-namespaces"):
 		return errors.New("cannot replace the claims of all namespaces at once: name the claims, or pass -n NAMESPACE")
-	case wantsData && !c.isOn("dry-run"):
+	case c.wantsData() && !c.isOn("dry-run"):
 		return errors.New("a replacement prints JSON or YAML only with --dry-run")
 	}
 	if err := c.connect(ctx); err != nil {

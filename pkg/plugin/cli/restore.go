@@ -21,7 +21,7 @@ func (c *call) restore(ctx context.Context) error {
 	if c.flag("path")+c.flag("to") != "" {
 		return c.restoreFiles(ctx)
 	}
-	if c.isOn("apply") && (c.flag("output") != "" || c.isOn("json")) {
+	if c.isOn("apply") && c.wantsData() {
 		return errors.New("cannot combine --apply with --output or --json: pass only one of them")
 	}
 	if err := c.connect(ctx); err != nil {
@@ -36,7 +36,7 @@ func (c *call) restore(ctx context.Context) error {
 		return c.pass(ctx)
 	}
 	if !c.isOn("apply") {
-		return c.explainDetached(ctx, c.pass(ctx))
+		return c.explainDetached(ctx, c.runAndPrint(ctx))
 	}
 	plan, err := c.planRestore(ctx)
 	switch {
@@ -46,7 +46,7 @@ func (c *call) restore(ctx context.Context) error {
 		return c.pass(ctx)
 	case plan.isComplete && plan.IsInPlace() && c.flag("as") != "":
 		// Tarn would make another copy if a pod has written to the first.
-		_, err := fmt.Fprintln(os.Stdout, "unchanged: an earlier command has created each claim, and this one has not checked or restored its data.\n"+
+		_, err := fmt.Fprintln(os.Stdout, "unchanged: each claim has its volume from an earlier command, and this one has not checked or restored its data.\n"+
 			"Run `kubectl tarn describe` to check a claim, or pass another --as for a new copy.")
 		return err
 	}
@@ -85,7 +85,7 @@ func (c *call) planRestore(ctx context.Context) (plan restorePlan, err error) {
 		c.cmd.PrintErr(messages.String())
 		return plan, cmp.Or(result, errors.Join(errors.New("cannot plan the restore: the dry run lists no backup"), err))
 	}
-	plan.Plan, plan.isComplete = &apply.Plan{Client: c.kube, Driver: c.installation.Driver}, result == nil
+	plan.Plan, plan.isComplete = c.newPlan(), result == nil
 	for _, b := range found.Backups {
 		if b.Time.After(plan.newest) {
 			plan.newest = b.Time
