@@ -30,7 +30,8 @@ import (
 
 func backupCommand() *cobra.Command {
 	c := &cobra.Command{Use: "backup"}
-	c.AddCommand(backupPasswordCommand(), backupInitCommand(), backupRunCommand(), backupListCommand(), backupRestoreCommand(), backupVerifyCommand(), backupForgetCommand())
+	c.AddCommand(backupPasswordCommand(), backupInitCommand(), backupRunCommand(), backupListCommand(), backupRestoreCommand(), backupDiscardCommand(),
+		backupVerifyCommand(), backupForgetCommand(), backupGrowCommand())
 	return c
 }
 

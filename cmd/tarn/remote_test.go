@@ -21,7 +21,8 @@ import (
 )
 
 func TestPluginHasTheFlagsOfEachCommand(t *testing.T) {
-	translated := map[string][]string{"backup restore": {"detach", "path", "pv-only", "to"}, "clone": {"pv-only"}, "recover": {"cluster"}}
+	translated := map[string][]string{"backup restore": {"detach", "path", "pv-only", "to"}, "clone": {"pv-only"},
+		"backup discard": {"dry-run", "yes", "output", "json"}, "recover": {"cluster"}}
 	for _, theirs := range leaves(cli.Root(nil)) {
 		path := strings.NewReplacer("kubectl tarn ", "", "import", "takeover").Replace(theirs.CommandPath())
 		if path == "choose" { // it only annotates claims

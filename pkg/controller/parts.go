@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/reassign"
+	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/reconcile"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/controller/room"
@@ -33,6 +34,9 @@ func (s *Service) Publisher() *publish.Publisher { return s.publisher }
 
 // Trash returns the part that keeps deleted volumes.
 func (s *Service) Trash() *trash.Bin { return s.bin }
+
+// Reclaimer returns the part that deletes volumes.
+func (s *Service) Reclaimer() *reclaim.Reclaimer { return s.reclaimer }
 
 // Room returns the part that keeps restores, copies and backups from filling a pool.
 func (s *Service) Room() *room.Guard { return s.guard }

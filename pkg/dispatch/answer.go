@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/pkg/backup/discard"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
@@ -45,6 +46,8 @@ func volumesIn(answer any) (ids []string) {
 		if ids = []string{a.Plan.Volume}; a.Plan.Snapshot.ID != "" {
 			ids = append(ids, a.Plan.Snapshot.ID)
 		}
+	case discard.Copy:
+		return []string{a.Volume}
 	case provision.Cloned:
 		return []string{a.Volume.ID}
 	case takeover.Answer:

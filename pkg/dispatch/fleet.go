@@ -121,6 +121,14 @@ func explainAbsence(h *Host, err error, command string) error {
 	return fault.New(fault.Unavailable, "host %s does not answer (%v): run `%s` there", h.Name, err, command)
 }
 
+// explainOldHost replaces the error of a host that lacks a call for a volume.
+func explainOldHost(err error, id string) error {
+	if errors.Is(err, admin.ErrNotOffered) {
+		return fault.New(fault.Precondition, "the host of volume %s has an older version of Tarn: upgrade it, and repeat the command", volume.Printable(id))
+	}
+	return err
+}
+
 // OnlyHost removes all hosts but one.
 func (f *Fleet) OnlyHost(name string) error {
 	var names []string

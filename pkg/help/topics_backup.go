@@ -65,13 +65,28 @@ same command shows its progress again, and --cancel ends it.`,
 			about: createsClaim + `
 
 The restore of a volume continues on the storage host after Ctrl-C. The same command
-shows its progress again, and --cancel ends it.
+shows its progress again, and --cancel ends it. Afterwards, the command names each
+selected claim that has no backup, and grows each restored volume to its claim's size.
 
 ` + needsSelection,
 			examples: `{tarn} backup restore shop/data --as trial --apply
 {tarn} backup restore -A --storage-class nfs=tarn-nfs,iscsi=tarn-ext4 --pv-only --apply
 {tarn} backup restore shop/data --path reports/may.pdf --to restored`,
 		},
+	},
+	"backup discard": {
+		summary: "Remove a trial copy that a restore has made",
+		about: `Remove a copy from "backup restore --as", after showing what was written to it and
+asking for confirmation. No node may have the copy, and its original must still exist.
+
+A copy with writes goes to the trash for at least seven days, and keeps its backups. So
+does a copy whose backup has expired. Any other copy is destroyed with its own backups.`,
+		warning:  `The writes to a copy are lost once it has left the trash, unless its backups have them.`,
+		examples: "{tarn} backup discard shop/trial --dry-run\n{tarn} backup discard shop/trial",
+		tarn: variant{about: `The command removes only the volume. "kubectl tarn backup discard" also deletes its claim
+and its PersistentVolume. ` + needsDaemon},
+		plugin: variant{about: `The command then deletes the claim and its PersistentVolume. Repeat it after an
+interruption, also if the claim is already gone.`},
 	},
 	"backup verify": {
 		summary: "Read a repository, and find damaged backups",

@@ -25,7 +25,7 @@ var layers = [][]string{
 
 	// The kubectl plugin, and its other end in a pod.
 	{"pkg/plugin/cli"},
-	{"pkg/plugin/answer", "pkg/plugin/describe", "pkg/plugin/importer", "pkg/plugin/survey", "pkg/plugin/workloads"},
+	{"pkg/plugin/answer", "pkg/plugin/describe", "pkg/plugin/discard", "pkg/plugin/followup", "pkg/plugin/importer", "pkg/plugin/survey", "pkg/plugin/workloads"},
 	{"pkg/plugin/apply", "pkg/plugin/install", "pkg/plugin/viewer", "pkg/ui"},
 	{"pkg/plugin/kubectl", "pkg/plugin/unpack", "pkg/remote", "pkg/ui/tunnel"},
 
@@ -62,7 +62,7 @@ var layers = [][]string{
 	{"pkg/status"},
 
 	// Services, which hold the policy.
-	{"pkg/backup/detached", "pkg/backup/replace", "pkg/rebind/source", "pkg/takeover/mover"},
+	{"pkg/backup/detached", "pkg/backup/discard", "pkg/backup/replace", "pkg/rebind/source", "pkg/takeover/mover"},
 	{"pkg/backup"},
 	{"pkg/backup/capture", "pkg/backup/choices", "pkg/backup/identity", "pkg/backup/restore", "pkg/browse"},
 	{"pkg/backup/incremental"},

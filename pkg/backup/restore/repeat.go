@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -49,7 +50,7 @@ func (h *Host) findOriginal(ctx context.Context, id volume.ID, b catalog.Backup,
 	if err != nil || v == nil {
 		return nil, err
 	}
-	if record.ReadRestored(v.Dataset).Backup == b.ID() && (isIntact || o.KeepsWritten) || v.UUID == b.UUID && (isIntact || o.Resumes) {
+	if record.ReadRestored(v.Dataset).Backup == b.ID() && (isIntact || o.KeepsWritten || isGrownAndUnused(v)) || v.UUID == b.UUID && (isIntact || o.Resumes) {
 		return v, nil
 	}
 	return nil, fault.New(fault.Exists, "volume %s exists, and a restore never overwrites it: name another claim with --as", v.ID)
@@ -80,21 +81,32 @@ func (h *Host) Inspect(ctx context.Context, id volume.ID) (v *record.Volume, isI
 		return nil, false, fmt.Errorf("cannot wait for the restore of volume %s: %w", id, err)
 	}
 	defer unlock()
+	return h.inspect(ctx, id)
+}
+
+func (h *Host) inspect(ctx context.Context, id volume.ID) (v *record.Volume, isIntact bool, err error) {
 	if v, err = h.load(ctx, id); err != nil {
 		return nil, false, fault.IgnoreNotFound(err)
 	}
 	if !v.Use(time.Now()).IsUnused {
 		return v, false, nil
 	}
-	states, err := op.Get(ctx, h.Pools.Read("restore", id.Pool), func(ctx context.Context) (map[string]zfs.Dataset, error) {
+	bytes, isKnown, err := h.WrittenBytes(ctx, v)
+	return v, isKnown && bytes == 0, err
+}
+
+// WrittenBytes returns how much of a volume has changed since its restore. isKnown is false without the bookmark, for
+// which a full pool can lack the room.
+func (h *Host) WrittenBytes(ctx context.Context, v *record.Volume) (bytes int64, isKnown bool, err error) {
+	states, err := op.Get(ctx, h.Pools.Read("restore", v.ID.Pool), func(ctx context.Context) (map[string]zfs.Dataset, error) {
 		if err := h.ZFS.Sync(ctx, v.Dataset.Name); err != nil {
 			return nil, err
 		}
 		return h.ZFS.Effective(ctx, []string{v.Dataset.Name}, []string{record.WrittenSinceRestore})
 	})
-	// Without the bookmark, for which a full pool can lack the room, the volume may have been written.
-	bytes, _ := states[v.Dataset.Name].Value(record.WrittenSinceRestore)
-	return v, bytes == "0", pool.WrapError(err, "read the changes of volume %s", id)
+	text, _ := states[v.Dataset.Name].Value(record.WrittenSinceRestore)
+	bytes, parseErr := strconv.ParseInt(text, 10, 64)
+	return bytes, err == nil && parseErr == nil && bytes >= 0, pool.WrapError(err, "read the changes of volume %s", v.ID)
 }
 
 // markUnwritten creates the bookmark by which Inspect detects writes on the storage host.

@@ -1,4 +1,4 @@
-// Package restore makes a new volume from a backup. It never changes an existing volume.
+// Package restore makes a new volume from a backup. It never changes the data of an existing volume.
 package restore
 
 import (
@@ -32,6 +32,7 @@ type ZFS interface {
 	Effective(ctx context.Context, datasets, properties []string) (map[string]zfs.Dataset, error)
 	SnapshotEach(ctx context.Context, snapshots []string) (map[string]error, error)
 	Bookmark(ctx context.Context, snapshot, name string) error
+	DestroyBookmark(ctx context.Context, dataset, name string) error
 	Sync(ctx context.Context, dataset string) error
 	OpenDevice(ctx context.Context, zvol string, flag int) (*os.File, error)
 	MountAt(ctx context.Context, name, dir string) error

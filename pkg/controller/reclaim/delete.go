@@ -72,15 +72,20 @@ func (rc *Reclaimer) recordCluster(ctx context.Context, r *record.Volume, cluste
 	return r, err
 }
 
-// remove unexports, unmounts and destroys a volume. Each step is idempotent.
-func (rc *Reclaimer) remove(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+// makeIdle ends the jobs and the exports of an unpublished volume.
+func (rc *Reclaimer) makeIdle(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	if err := p.InterruptJobs(ctx, r.ID, "the deletion of the volume"); err != nil {
 		return err
 	}
 	if err := rc.publisher.Unexport(ctx, p, r); err != nil {
 		return err
 	}
-	if err := rc.publisher.Local().EnsureUnused(ctx, p, r); err != nil {
+	return rc.publisher.Local().EnsureUnused(ctx, p, r)
+}
+
+// remove unexports, unmounts and destroys a volume. Each step is idempotent.
+func (rc *Reclaimer) remove(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	if err := rc.makeIdle(ctx, p, r); err != nil {
 		return err
 	}
 	if keep, known := r.Retention(); keep > 0 || !known || r.HasOpenImport() {

@@ -33,7 +33,7 @@ func (b *Bin) PrepareToKeep(ctx context.Context, p *pool.Pool) error {
 	return b.pools.CreateContainer(ctx, p.Dataset(record.IncomingDir))
 }
 
-// Keep moves a replaced volume to the trash, and guards it like one with rebind. Unlike Put, it never destroys a volume.
+// Keep moves a replaced or discarded volume to the trash, and guards it like one with rebind. Unlike Put, it never destroys a volume.
 // The volume gets a new identity, so that no old mount can reach it if it returns.
 func (b *Bin) Keep(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	identity, err := record.NewIdentity(r.Dataset, volume.NewUUID())

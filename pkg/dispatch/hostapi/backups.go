@@ -18,6 +18,7 @@ func (h Host) handleBackups(on *admin.Server) {
 	handleScoped(h, on, ChooseBackups, func(r *backup.RestoreRequest) *backup.Scope { return &r.Scope }, b.Choose)
 	h.handleRestores(on)
 	h.handleReplacements(on)
+	h.handleRestored(on)
 }
 
 // handleScoped registers a call that reads a backup target. A repository can hold the backups of other installations,

@@ -93,6 +93,8 @@ type Names struct {
 	// NeedsBackups is also true if the volume's policy is damaged. Target is then empty.
 	NeedsBackups bool   `json:"needsBackups,omitempty"`
 	Target       string `json:"target,omitempty"`
+	// Succeeds is the UUID of the volume whose place this one has taken with the data of its backup, or empty.
+	Succeeds string `json:"succeeds,omitempty"`
 	// isUnused is true for a restored volume that no node has mounted.
 	isUnused bool
 }

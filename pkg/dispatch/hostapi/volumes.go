@@ -2,8 +2,10 @@ package hostapi
 
 import (
 	"context"
+	"strings"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
@@ -50,9 +52,19 @@ func (h Host) names(ctx context.Context, p *pool.Pool) (list []Names, _ error) {
 		list = append(list, Names{
 			ID: r.ID.String(), UUID: r.UUID, Dataset: r.Dataset.Name, Owner: record.ReadOwner(r.Dataset),
 			NeedsBackups: r.Policy.Backup != "" || r.PolicyErr != nil, Target: r.Policy.Backup, isUnused: r.Use(time.Now()).IsUnused,
+			Succeeds: succeededBy(r),
 		})
 	}
 	return list, err
+}
+
+// succeededBy returns "" for a copy beside its original, and for a volume that lacks some of the backup's files.
+func succeededBy(r *record.Volume) string {
+	restored := record.ReadRestored(r.Dataset)
+	if restored.Backup == "" || len(restored.Predecessors) == 0 || strings.HasPrefix(r.ID.Component, catalog.CopyPrefix) || r.MissingFiles() != "" {
+		return ""
+	}
+	return restored.Predecessors[0]
 }
 
 func (h Host) volumes(ctx context.Context, p *pool.Pool) (list []Volume, _ error) {

@@ -76,6 +76,7 @@ var commands = []command{
 	{path: "backup list", operands: "[CLAIM...]", passed: repository + formats, scope: currentNamespace, traits: inspects},
 	{path: "backup restore", operands: "[CLAIM...]", passed: "all as/restore at cancel dry-run from/restore incomplete plaintext/restore replace storage-class to-kms to-pool undo/restore yes" + repository + formats,
 		own: "apply detach path pv-only to", scope: givenNamespace, run: (*call).restore},
+	{path: "backup discard", operands: "CLAIM", own: "dry-run yes", traits: needsRemote | destroys, run: (*call).discard},
 	{path: "backup verify", operands: "[CLAIM...]", passed: "subset" + repository + formats, scope: optionalNamespace},
 	{path: "backup forget", operands: "[CLAIM...]", passed: "before damaged dry-run expired yes" + repository + formats, scope: givenNamespace, traits: destroys},
 	{path: "files list", operands: "CLAIM [PATH]", passed: "name recursive" + fileSource + formats, traits: inspects | needsRemote},

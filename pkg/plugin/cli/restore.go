@@ -35,6 +35,14 @@ func (c *call) restore(ctx context.Context) error {
 	if c.isOn("cancel") {
 		return c.pass(ctx)
 	}
+	result := c.restoreVolumes(ctx)
+	if hasFinished(result) && ctx.Err() == nil {
+		c.followUp(ctx)
+	}
+	return result
+}
+
+func (c *call) restoreVolumes(ctx context.Context) error {
 	if !c.isOn("apply") {
 		return c.explainDetached(ctx, c.runAndPrint(ctx))
 	}
