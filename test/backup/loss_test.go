@@ -98,7 +98,7 @@ func TestLostHost(t *testing.T) {
 
 	h, manifests := h.replace()
 	diskClass := map[string]string{"iscsi": "tarn-ext4", "nvme": "tarn-nvme"}[realdaemon.DiskProtocol()]
-	h.wantText(manifests, "kind: PersistentVolumeClaim", "storageClassName: tarn-nfs", "storageClassName: "+diskClass)
+	h.wantText(manifests, "claimRef:", "storageClassName: tarn-nfs", "storageClassName: "+diskClass)
 	for c, content := range want {
 		h.wantText(manifests, "volumeHandle: "+c.id)
 		h.wantContent(c.on(h).path(), content)
