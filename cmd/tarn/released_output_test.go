@@ -43,6 +43,7 @@ func sampleOutputs(t *testing.T) map[string]sampleOutput {
 	description := of(printDescription, now)
 	description.value.(dispatch.Description).Backups[0].Restored = nil // only a restore sets it
 	return map[string]sampleOutput{
+		"tarn backup discard":      {value: released.Sample(reflect.TypeFor[discardOutput]()).Interface()},
 		"tarn backup forget":       backups,
 		"tarn backup init":         {value: backupOutput{Backups: []backupRow{}, Warnings: []string{"*"}}},
 		"tarn backup list":         backups,

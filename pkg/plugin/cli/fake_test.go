@@ -104,6 +104,10 @@ func (c *cluster) kubectl(args []string) int {
 		return fail(1, "error: the context is not pinned")
 	case c.Forbidden != "" && regexp.MustCompile(c.Forbidden).MatchString(line):
 		return fail(1, "Error from server (Forbidden): denied")
+	case words[0] == "get" && flags["--all-namespaces"] == "true":
+		c.get(words[1]+"/", nil, flags["--output"])
+	case words[0] == "delete":
+		c.remove(flags["--raw"])
 	case words[0] == "get":
 		c.get(words[1]+"/"+flags["--namespace"]+"/", words[2:], flags["--output"])
 	case words[0] == "logs":
@@ -130,6 +134,21 @@ func (c *cluster) kubectl(args []string) int {
 		panic(line)
 	}
 	return 0
+}
+
+// remove ignores a dry run, which has no URL.
+func (c *cluster) remove(url string) {
+	if url == "" {
+		return
+	}
+	parts := strings.Split(strings.TrimPrefix(url, "/api/v1/"), "/")
+	key := parts[0] + "//" + parts[1]
+	if parts[0] == "namespaces" {
+		key = parts[2] + "/" + parts[1] + "/" + parts[3]
+	}
+	delete(c.Objects, key)
+	record("removed " + key)
+	must(0, os.WriteFile("cluster", must(json.Marshal(c)), 0o600))
 }
 
 func (c *cluster) get(prefix string, names []string, format string) {

@@ -83,5 +83,6 @@ func (w *world) expect(line string, status int, texts ...string) {
 	if !isRight {
 		w.t.Errorf("%s: want status %d and %q, got %v:\n%s", line, status, texts, err, all)
 	}
+	w.Objects = nil // Unmarshal would keep the deleted objects
 	must(0, json.Unmarshal(must(os.ReadFile(w.path("cluster"))), &w.cluster))
 }
