@@ -75,6 +75,7 @@ func TestCommands(t *testing.T) {
 		{"check --host-root=" + dir + " --mode=node", 1, "tarn: --host-root " + dir + " is not a host's root directory"},
 		{"check", 1, "tarn: no pool is configured"},
 		{"volumes --pv-yaml --json", 1, "none of the others can be"},
+		{"adopt t/a --pv-only --pool=t=t/csi --address=192.0.2.1", 1, "--pv-only requires --as"},
 		{"volumes --storage-class=fast --pool=t=t/csi --address=192.0.2.1", 1, "--storage-class requires --pv-yaml"},
 		{"volumes --pv-yaml --storage-class=smb=fast --pool=t=t/csi --address=192.0.2.1", 1, "must be one of nfs, iscsi,"},
 		{"launch", 1, "tarn: unknown command"},

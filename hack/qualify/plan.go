@@ -70,7 +70,7 @@ var pieces = []piece{
 	backups("backup-segments-older", 9, "SegmentHistories SegmentsByTheManual SegmentsFallBack SegmentsAfterAForcedReceive SegmentsWithTheReleasedVersion"),
 	backups("backup-segments-features", 11, "SegmentsWithFeatures").on("trixie"),
 	backups("backup-postgres", 7, "PostgresOnNFS PostgresOnExt4 ReplaceWithKills"),
-	backups("backup-discard", 4, "GrowAfterALostHost Discard").
+	backups("backup-discard", 7, "GrowAfterALostHost Discard").
 		core("a discarded copy keeps its writes, and a restored volume gets the size of its claim"),
 	whole("backup-hosts", 8, "backup-hosts HOSTS=TwoHosts", "TestBackupsWithTwoHosts", "Router Standby Promotion Migration").
 		in("test/system/backup").core("backups follow the promoted copy"),
