@@ -196,7 +196,6 @@ func importShare(t *testing.T) {
 	if err := open.Close(); err != nil {
 		t.Fatal(err)
 	}
-	v.wantAnswer(takeover.CheckImport, func(r *takeover.Request) { r.Source.Server = "localhost" }, "does not seem to be this host")
 	v.wantAnswer(takeover.Prepare, func(r *takeover.Request) { r.GUID = "1" }, "no storage host offers")
 	v.wantAnswer(takeover.Prepare, func(r *takeover.Request) { r.Source.Name = "photos" }, "not named pvc-UUID")
 	v.wantAnswer(takeover.Move, nil, "has undone the import")

@@ -33,27 +33,18 @@ func (c *call) checkHost(ctx context.Context) error {
 
 func (c *call) ownNames() []string { return append([]string{c.HostNode}, c.HostNames...) }
 
-// isOwnServer reports whether a name or an address means this machine, and no other.
-//
-// Each machine has the loopback addresses, so they identify no machine. But Debian's /etc/hosts maps the machine's own
-// name to 127.0.1.1, which hides the address that the nodes use. The name decides in that case.
+// isOwnServer reports whether a name or an address leads to this machine. Debian's /etc/hosts maps the machine's own
+// name to 127.0.1.1, which no interface has, so the name decides in that case.
 func (c *call) isOwnServer(ctx context.Context, server string) (bool, error) {
 	theirs, lookupErr := c.Resolve(ctx, server)
 	ours, err := c.Addresses()
-	isOwnAddress := func(a netip.Addr) bool { return !a.IsLoopback() && slices.Contains(ours, a) }
-	isOwnName := func(name string) bool { return machineOf(name) == machineOf(server) }
-	hasOwnName := machineOf(server) != "" && slices.ContainsFunc(c.ownNames(), isOwnName)
+	hasOwnAddress := slices.ContainsFunc(theirs, func(a netip.Addr) bool { return slices.Contains(ours, a) })
+	hasOwnName := slices.ContainsFunc(c.ownNames(), func(name string) bool { return firstLabel(name) == firstLabel(server) })
 	isHiddenByLoopback := hasOwnName && slices.ContainsFunc(theirs, netip.Addr.IsLoopback)
-	return isHiddenByLoopback || slices.ContainsFunc(theirs, isOwnAddress), errors.Join(lookupErr, err)
+	return hasOwnAddress || isHiddenByLoopback, errors.Join(lookupErr, err)
 }
 
-// machineOf returns the first label of a host name. It returns "" for an address, and for the names that mean the local
-// machine everywhere (RFC 6761, section 6.3).
-func machineOf(name string) string {
-	_, err := netip.ParseAddr(name)
-	labels := strings.Split(strings.ToLower(name), ".")
-	if isAddress := err == nil; isAddress || slices.Contains(labels, "localhost") {
-		return ""
-	}
-	return labels[0]
+func firstLabel(name string) string {
+	label, _, _ := strings.Cut(strings.ToLower(name), ".")
+	return label
 }

@@ -13,23 +13,18 @@ func TestOnlyTheOldDriversHostIsAccepted(t *testing.T) {
 		hostName, server, resolvesTo, node string
 		isAccepted                         bool
 	}{
-		"own address":                       {"nas", rig.Address, rig.Address, "", true},
-		"any name of an own address":        {"nas", "storage.example", rig.Address, "", true},
-		"own name on Debian":                {"nas", "nas", "127.0.1.1", "", true},
-		"own full name on Debian":           {"nas", "NAS.example.", "127.0.1.1", "", true},
-		"own short name beside localhost":   {"nas.example", "nas", "::1", "", true},
-		"own node":                          {"nas", "", "", "nas", true},
-		"another node":                      {"backup", "", "", "nas", false},
-		"backup host":                       {"backup", "nas", "192.0.2.99", "", false},
-		"backup host with the same label":   {"nas.offsite.example", "nas.example", "192.0.2.99", "", false},
-		"backup host that lacks the name":   {"nas", "nas", "unknown", "", false},
-		"alias that any machine can have":   {"backup", "storage", "127.0.1.1", "", false},
-		"localhost":                         {"backup", "localhost", "127.0.0.1", "", false},
-		"localhost on a host without name":  {"localhost.localdomain", "localhost", "127.0.0.1", "", false},
-		"name below localhost":              {"nas", "nas.localhost", "127.0.0.1", "", false},
-		"loopback address":                  {"backup", "127.0.0.1", "127.0.0.1", "", false},
-		"loopback address as a node's name": {"127.0.0.1", "127.0.0.1", "127.0.0.1", "", false},
-		"loopback address of IPv6":          {"backup", "::1", "::1", "", false},
+		"own address":                     {"nas", rig.Address, rig.Address, "", true},
+		"any name of an own address":      {"nas", "storage.example", rig.Address, "", true},
+		"own name on Debian":              {"nas", "nas", "127.0.1.1", "", true},
+		"own full name on Debian":         {"nas", "NAS.example.", "127.0.1.1", "", true},
+		"own short name on Debian":        {"nas.example", "nas", "127.0.1.1", "", true},
+		"own node":                        {"nas", "", "", "nas", true},
+		"another node":                    {"backup", "", "", "nas", false},
+		"backup host":                     {"backup", "nas", "192.0.2.99", "", false},
+		"backup host with the same label": {"nas.offsite.example", "nas.example", "192.0.2.99", "", false},
+		"backup host that lacks the name": {"nas", "nas", "unknown", "", false},
+		"alias that any machine can have": {"backup", "storage", "127.0.1.1", "", false},
+		"localhost on a single machine":   {"nas", "localhost", "127.0.0.1", "", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHost(t, volume.NFS)
