@@ -310,7 +310,7 @@ k8s-manifests: build ## [5 min] Apply every overlay and the chart to a real API 
 .PHONY: owners
 owners: build plugin ## [8 min] Deploy claims with kubectl, Flux and Helm around imports and restores, without a VM (SCENARIOS=Import selects)
 	kubernetes=$$(hack/k8s/binaries); tools=$$(hack/owner-tools); TARN_KUBERNETES=$$kubernetes TARN_OWNER_TOOLS=$$tools \
-		CGO_ENABLED=0 $(GO) test -tags owners -count 1 -v -timeout 1h -run '^TestOwners$$/$(SCENARIOS)' ./test/owners
+		CGO_ENABLED=0 $(GO) test -tags owners -count 1 -v -timeout 1h -run '^TestOwners$$/($(SCENARIOS))' ./test/owners
 
 .PHONY: k8s-nvme
 k8s-nvme: build ## [15 min] Turn NVMe on in a real cluster, and test a dead node and the life of a claim

@@ -43,7 +43,8 @@ for confirmation.`,
 	},
 	"clone": {
 		summary: "Make a new volume from a scheduled snapshot",
-		about: `Make a new volume from a scheduled snapshot, and print its PersistentVolume and claim.
+		about: `Make a new volume from a scheduled snapshot, or from the snapshot tarn-import, and print
+its PersistentVolume and claim.
 The source can stay in use. The new volume has its size and parameters, but no schedule
 and no backups. Repeat the command after an interruption, or to print the manifests
 again. ` + snapshotForms + `.`,
