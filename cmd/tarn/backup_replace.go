@@ -174,12 +174,13 @@ func awaitExchange(c *cobra.Command, r *dispatch.Replacement, confirmed []replac
 }
 
 func cancelReplacement(c *cobra.Command, r *dispatch.Replacement) error {
-	removed, wasRunning, err := r.Cancel(c.Context())
-	if err == nil && !wasRunning && len(removed) == 0 {
+	result, err := r.Cancel(c.Context())
+	printWarnings(c, result.Warnings...)
+	if err == nil && !result.WasRunning && len(result.Removed) == 0 {
 		return errors.New("no replacement of these claims is running or waiting: see `tarn status`")
 	}
 	if err == nil {
-		c.PrintErrln("canceled the replacement; removed copies:", len(removed))
+		c.PrintErrln("canceled the replacement; removed copies:", len(result.Removed))
 	}
 	return err
 }

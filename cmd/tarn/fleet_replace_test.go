@@ -99,3 +99,9 @@ func TestAFirstBackupAfterTheConfirmationDoesNotChangeThePlan(t *testing.T) {
 	a.WantData("one", volume.NFS, "one")
 	a.WantData("cache", volume.NFS, "newer")
 }
+
+func TestASkippedVolumeCanBeGoneAtTheExchange(t *testing.T) {
+	s, a, _ := damagedHosts(t)
+	s.prints("backup restore a/one a/gone --replace --skipped a/gone --yes", "replaced the data of shop/web")
+	a.WantData("one", volume.NFS, "one")
+}

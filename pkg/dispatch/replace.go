@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/backup/replace"
@@ -26,7 +27,7 @@ type Replacement struct {
 
 // SelectReplacement finds the named volumes, or else those of the request's namespace.
 func (f *Fleet) SelectReplacement(ctx context.Context, req replace.Request) (*Replacement, error) {
-	ids, err := f.selectVolumes(ctx, req.Names, req.Namespace)
+	ids, err := f.selectVolumes(ctx, req.Names, req.Namespace, req.Skipped)
 	if err != nil {
 		return nil, err
 	}
@@ -48,9 +49,6 @@ func (f *Fleet) SelectReplacement(ctx context.Context, req replace.Request) (*Re
 // commandOf returns a command that repeats a request.
 func commandOf(req replace.Request, ids []string) string {
 	words := slices.Concat([]string{"tarn", "backup", "restore"}, ids, req.Flags())
-	if req.Plaintext {
-		words = append(words, "--plaintext")
-	}
 	if req.SkipsLacking {
 		words = append(words, "--skip-lacking")
 	}
@@ -58,7 +56,8 @@ func commandOf(req replace.Request, ids []string) string {
 }
 
 // selectVolumes returns sorted IDs. It refuses a claim with several volumes, because only Kubernetes knows the bound one.
-func (f *Fleet) selectVolumes(ctx context.Context, names []string, namespace string) (ids []string, _ error) {
+// It does not look for the skipped IDs, because an ephemeral volume is gone once its workload has stopped.
+func (f *Fleet) selectVolumes(ctx context.Context, names []string, namespace string, skipped []string) (ids []string, _ error) {
 	if len(names) == 0 {
 		x := f.readIndex(ctx, f.Pools...)
 		if x.unread != nil {
@@ -71,6 +70,10 @@ func (f *Fleet) selectVolumes(ctx context.Context, names []string, namespace str
 		}
 	}
 	for _, name := range distinct(names) {
+		if slices.Contains(skipped, name) {
+			ids = append(ids, name)
+			continue
+		}
 		if volume.ValidSubdomain(name) && namespace != "" && !volume.ValidUUID(name) {
 			name = namespace + "/" + name
 		}
@@ -110,7 +113,24 @@ func (r *Replacement) Plan(ctx context.Context, progress backup.Progress) ([]rep
 	lists, errs := each(r.shares.hosts(r.fleet), func(h *Host) ([]replace.Item, error) {
 		return r.askForItems(ctx, h, hostapi.PlanReplacement, nil, progress)
 	})
-	return slices.Concat(lists...), errors.Join(errs...)
+	items := slices.Concat(lists...)
+	warnOfLags(items)
+	return items, errors.Join(errs...)
+}
+
+// warnOfLags finds the backups that may not fit the others of their namespace, as those of a database and of its log must.
+func warnOfLags(items []replace.Item) {
+	for i, it := range items {
+		var lag time.Duration
+		for _, other := range items {
+			if areBackups := it.Backup != "" && other.Backup != ""; areBackups && it.Owner.Namespace == other.Owner.Namespace {
+				lag = max(lag, other.Time.Sub(it.Time))
+			}
+		}
+		if lag > 0 {
+			items[i].Warnings = append(items[i].Warnings, fmt.Sprintf("the backup is %s older than another in its namespace", lag))
+		}
+	}
 }
 
 // Restore makes the copies for a plan. The hosts continue if ctx ends.
@@ -151,11 +171,12 @@ func (r *Replacement) Exchange(ctx context.Context, confirmed []replace.Item, pr
 	return items, nil
 }
 
-// Cancel ends the restore, and removes the waiting copies. It returns their IDs.
-func (r *Replacement) Cancel(ctx context.Context) (removed []string, wasRunning bool, failures error) {
+// Cancel ends the restore, and removes the waiting copies.
+func (r *Replacement) Cancel(ctx context.Context) (all hostapi.Canceled, failures error) {
 	for _, h := range r.shares.hosts(r.fleet) {
 		c, err := call(ctx, h, hostapi.CancelReplacement, r.shares[h], nil)
-		removed, wasRunning, failures = append(removed, c.Removed...), wasRunning || c.WasRunning, errors.Join(failures, err)
+		all.Removed, all.Warnings = append(all.Removed, c.Removed...), append(all.Warnings, c.Warnings...)
+		all.WasRunning, failures = all.WasRunning || c.WasRunning, errors.Join(failures, err)
 	}
-	return removed, wasRunning, failures
+	return all, failures
 }

@@ -85,7 +85,7 @@ func (s Service) Plan(ctx context.Context, req Request) (none Copy, _ error) {
 		return c, err
 	}
 	if !c.IsKept() {
-		c.Doubt = s.doubtAboutBackup(ctx, req.Scope, v)
+		c.Doubt = s.Backups.DoubtAboutSource(ctx, req.Scope, v)
 	}
 	if !c.IsKept() {
 		return c, nil
@@ -136,22 +136,6 @@ func (s Service) listBackups(ctx context.Context, scope backup.Scope, uuid strin
 	scope.Names = []string{uuid}
 	r, err := s.Backups.List(ctx, scope, ignoreProgress)
 	return slices.DeleteFunc(r.Backups, func(b backup.Row) bool { return b.UUID != uuid }), failureOf(r, err)
-}
-
-// doubtAboutBackup returns "" if another restore could make the same copy.
-func (s Service) doubtAboutBackup(ctx context.Context, scope backup.Scope, v *record.Volume) string {
-	restored := record.ReadRestored(v.Dataset)
-	backups, err := s.listBackups(ctx, scope, restored.Predecessors[0])
-	isSource := func(b backup.Row) bool {
-		return !b.Damaged && !b.Suspect && (b.ID == restored.Backup || b.Data == v.Choice().Source)
-	}
-	switch {
-	case slices.ContainsFunc(backups, isSource):
-		return ""
-	case err != nil:
-		return "its backup cannot be read (" + err.Error() + ")"
-	}
-	return "its backup has expired or is damaged"
 }
 
 func ignoreProgress(admin.Progress) {}

@@ -43,35 +43,68 @@ func (s Service) chooseBackup(ctx context.Context, j *job, req Request, agreed *
 	if req.SkipsLacking && ask.Target == "" {
 		return fault.New(fault.NotFound, "%w without a backup target: if it had one, pass --target", errLacking)
 	}
-	choices, err := s.Backups.Choose(ctx, ask, progress)
+	choice, err := s.chooseAsAsked(ctx, j, req, ask, progress)
+	// The claim's name can have several volumes with backups, or can be new. Its volume's own backups still fit.
+	if isByName := ask.Names[0] == j.Owner.String(); err != nil && isByName {
+		ask.Names = []string{j.live.UUID}
+		if own, ownErr := s.chooseAsAsked(ctx, j, req, ask, progress); ownErr == nil {
+			choice, err = own, nil
+		}
+	}
 	if err != nil {
 		return err
 	}
-	// The backups of an earlier claim can have the same name as this volume's ID.
-	choices = slices.DeleteFunc(choices, func(c backup.Choice) bool {
-		return req.From == "" && j.Owner.Claim != "" && c.Claim != j.Owner.String()
-	})
-	switch {
-	case len(choices) != 1:
-		return fault.New(fault.NotFound, "%w in the backups: see `tarn backup list`", errLacking)
-	case choices[0].Backup == nil:
-		return fault.New(fault.Precondition, "%s; name only the other claims, or only this one with --from and a UUID", choices[0].Refusal)
-	case req.From == "" && !descendsFrom(j.live, choices[0].Backup.UUID):
-		return fault.New(fault.NotFound, "%w in its own backups: for those of another volume with the claim's name, pass --from %s", errLacking, choices[0].Backup.UUID)
-	}
-	b := choices[0].Backup
-	j.State, j.choice, j.Warnings = Planned, choices[0], slices.Concat(choices[0].Warnings, s.Backups.OfferTrash(*b))
+	b := choice.Backup
+	j.State, j.choice, j.Warnings = Planned, choice, slices.Concat(choice.Warnings, s.Backups.OfferTrash(*b))
 	j.Source, j.Time, j.BackupTime, j.Backup = b.UUID, b.DataTime(), b.Time, b.ID()
 	if !b.Owner.HasClaimOf(j.Owner) {
 		j.Warnings = append(j.Warnings, "the backup is that of "+b.Label())
 	}
-	if hasOwnKey := j.live.Params.Encrypted || j.live.Dataset.EncryptionRoot() == j.live.Dataset.Name; req.KMS != "" && !hasOwnKey {
-		return fault.New(fault.Invalid, "volume %s has no key of its own: omit --to-kms", j.live.ID)
+	if dropsKey(req, j.live) {
+		j.Warnings = append(j.Warnings, losesEncryption)
 	}
-	if b.Encrypted && j.live.Dataset.EncryptionRoot() == "" && !req.Plaintext {
-		return fault.New(fault.Precondition, "the backup is of an encrypted volume, but %s is not encrypted: pass --plaintext", j.live.ID)
+	return cmp.Or(s.checkEncryption(req, j.live, *b), exchange.CheckFit(j.live, b.Request))
+}
+
+// chooseAsAsked returns a choice with a backup, or an error.
+func (s Service) chooseAsAsked(ctx context.Context, j *job, req Request, ask backup.RestoreRequest, progress backup.Progress) (none backup.Choice, _ error) {
+	choices, err := s.Backups.Choose(ctx, ask, progress)
+	if err != nil {
+		return none, err
 	}
-	return exchange.CheckFit(j.live, b.Request)
+	// The backups of an earlier claim can have the same name as this volume's ID.
+	isByName := ask.Names[0] == j.Owner.String()
+	choices = slices.DeleteFunc(choices, func(c backup.Choice) bool { return isByName && c.Claim != j.Owner.String() })
+	switch {
+	case len(choices) != 1:
+		return none, fault.New(fault.NotFound, "%w in the backups: see `tarn backup list`", errLacking)
+	case choices[0].Backup == nil:
+		return none, fault.New(fault.Precondition, "%s; name only the other claims, or only this one with --from and a UUID", choices[0].Refusal)
+	case req.From == "" && !descendsFrom(j.live, choices[0].Backup.UUID):
+		return none, fault.New(fault.NotFound, "%w in its own backups: for those of another volume with the claim's name, pass --from %s", errLacking, choices[0].Backup.UUID)
+	}
+	return choices[0], nil
+}
+
+const losesEncryption = "the volume loses its encryption"
+
+// dropsKey reports whether --plaintext takes a key away. It does that only for an administrator's key, which a host
+// without a KMS cannot replace. The flag may be meant for another claim, so a volume with Tarn's key always gets a new one.
+func dropsKey(req Request, live *record.Volume) bool {
+	return req.Plaintext && !live.Params.Encrypted && live.Dataset.EncryptionRoot() == live.Dataset.Name
+}
+
+func (s Service) checkEncryption(req Request, live *record.Volume, b catalog.Backup) error {
+	root, host := live.Dataset.EncryptionRoot(), s.Backups.Restorer()
+	switch hasOwnKey := live.Params.Encrypted || root == live.Dataset.Name; {
+	case req.KMS != "" && !hasOwnKey:
+		return fault.New(fault.Invalid, "volume %s has no key of its own: omit --to-kms", live.ID)
+	case b.Encrypted && root == "" && !req.Plaintext:
+		return fault.New(fault.Precondition, "the backup is of an encrypted volume, but %s is not encrypted: pass --plaintext", live.ID)
+	case live.Params.Encrypted && host != nil && len(host.KMS) == 0:
+		return fault.New(fault.Precondition, "volume %s needs a new key, but this host has no KMS: configure any KMS", live.ID)
+	}
+	return nil
 }
 
 // descendsFrom reports whether a volume has a UUID, or was restored from the backups of that UUID.
@@ -87,7 +120,7 @@ func (s Service) makeCopy(ctx context.Context, j *job, req Request, plan *room.P
 		return err
 	}
 	options := restore.Options{
-		Pool: j.live.ID.Pool, KMS: req.KMS, Plaintext: req.Plaintext, Plan: plan, Marks: []zfs.Setting{mark}, IsUnprotected: true,
+		Pool: j.live.ID.Pool, KMS: req.KMS, Plaintext: dropsKey(req, j.live), Plan: plan, Marks: []zfs.Setting{mark}, IsUnprotected: true,
 		Prepare: func(catalog.Backup, volume.Owner) record.Choice { return j.choice.Prepared },
 	}
 	if !j.choice.Backup.Owner.HasClaimOf(j.Owner) { // the prepared choice is about that other claim's volumes

@@ -61,6 +61,9 @@ func (r Request) Flags() []string {
 			flags = append(flags, "--"+flag[0], flag[1])
 		}
 	}
+	if r.Plaintext {
+		flags = append(flags, "--plaintext")
+	}
 	if r.Incomplete {
 		flags = append(flags, incompleteFlag)
 	}
@@ -276,20 +279,29 @@ func (j *job) planUndo(p *pool.Pool, from string) error {
 
 // findCopy continues with the copy that an earlier command has made, because later backups may have the damage too.
 func (s Service) findCopy(ctx context.Context, p *pool.Pool, j *job, req Request, listings map[string][]*record.Volume) error {
-	copies, err := s.waitingCopies(ctx, p, j.live.ID, listings)
+	copies, err := s.waitingCopies(ctx, p, j.live, listings)
 	if err != nil || len(copies) == 0 {
 		return err
 	}
-	mark := copies[0].Substitute()
-	acceptsMissingFiles := copies[0].MissingFiles() != "" && mark.Selection+" "+incompleteFlag == req.selection()
-	if isRepetition := mark.Selection == req.selection() || acceptsMissingFiles; len(copies) > 1 || mark.For != j.live.UUID || !isRepetition {
+	mark, uuid := copies[0].Substitute(), copies[0].UUID
+	isNamed := req.From == uuid
+	// The user adds --incomplete after a refusal, which one copy among several can have caused.
+	isRepetition := mark.Selection == req.selection() || mark.Selection+" "+incompleteFlag == req.selection()
+	switch {
+	case len(copies) > 1 || mark.For != j.live.UUID:
+		return fault.New(fault.Precondition, "the copy %s is waiting for another volume with this ID, or is one of several: add --cancel first", copies[0].ID)
+	case isNamed:
+	case !isRepetition:
 		return fault.New(fault.Precondition, "the copy %s is waiting from an earlier command with %s: repeat that one, or add --cancel first", copies[0].ID, volume.Printable(mark.Selection))
-	}
-	if time.Since(mark.Made) > restore.AttemptLifetime {
-		return fault.New(fault.Precondition, "the copy %s has been waiting since %s, so the same command may mean another backup by now: add --cancel first", copies[0].ID, lineage.Stamp(mark.Made))
+	case time.Since(mark.Made) > restore.AttemptLifetime:
+		return fault.New(fault.Precondition, "the copy %s has been waiting since %s, so the same command may mean another backup by now: take the copy with --from %s, or add --cancel first",
+			copies[0].ID, lineage.Stamp(mark.Made), uuid)
 	}
 	j.State, j.incoming = Ready, copies[0]
 	j.describe(j.incoming, false)
+	if j.live.Dataset.EncryptionRoot() != "" && j.incoming.Dataset.EncryptionRoot() == "" {
+		j.Warnings = append(j.Warnings, losesEncryption)
+	}
 	if j.incoming.MissingFiles() != "" && !req.Incomplete {
 		return fault.New(fault.Precondition, "its restored copy lacks %s: pass --incomplete to use it all the same, or --cancel", j.incoming.MissingFiles())
 	}
@@ -297,13 +309,13 @@ func (s Service) findCopy(ctx context.Context, p *pool.Pool, j *job, req Request
 }
 
 // waitingCopies lists each pool only once.
-func (s Service) waitingCopies(ctx context.Context, p *pool.Pool, id volume.ID, listings map[string][]*record.Volume) (_ []*record.Volume, err error) {
+func (s Service) waitingCopies(ctx context.Context, p *pool.Pool, live *record.Volume, listings map[string][]*record.Volume) (_ []*record.Volume, err error) {
 	if listings[p.Name] == nil {
 		if listings[p.Name], err = op.Get(ctx, s.Volumes.Pools().Read("replace", p.Name), p.ListVolumes); err != nil {
 			return nil, err
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(listings[p.Name]), func(r *record.Volume) bool { return !r.IsWaitingFor(id) }), nil
+	return slices.DeleteFunc(slices.Clone(listings[p.Name]), func(r *record.Volume) bool { return !r.IsWaitingFor(live) }), nil
 }
 
 func (s Service) checkSpace(ctx context.Context, req Request, jobs []*job) error {

@@ -159,7 +159,7 @@ func TestAWaitingCopyGoesOnlyWithCancel(t *testing.T) {
 	if found, err := h.Pools().FindVolume(t.Context(), "shop/a"); err != nil || found != id {
 		t.Errorf("the claim's name finds %s and %v", found, err)
 	}
-	if removed, err := h.service.Cancel(t.Context(), []string{id}); err != nil || len(removed) != 1 {
+	if removed, warnings, err := h.service.Cancel(t.Context(), []string{id}); err != nil || len(removed) != 1 || len(warnings) > 0 {
 		t.Fatal(removed, err)
 	}
 	h.WantDatasets("a")
@@ -230,7 +230,7 @@ func TestTheExchangeChecksItsVolumesAgain(t *testing.T) {
 
 	h.use(jobs[0].incoming.ID.String())
 	rig.WantKind(t, try(jobs[0].Outgoing), fault.Aborted, "has just changed")
-	rig.WantKind(t, h.Exchanger().Drop(t.Context(), jobs[0].incoming.ID, jobs[0].live.ID), fault.Precondition, "has been used")
+	rig.WantKind(t, checkIsWaiting(t.Context(), h.volume(jobs[0].incoming.ID.String())), fault.Precondition, "has been used")
 	h.wantTexts("bad", id)
 }
 
@@ -299,7 +299,7 @@ func TestTheCopyOfADeletedVolumeIsCanceledByItsOwnID(t *testing.T) {
 	id := h.damaged("a", volume.NFS)
 	h.mustPrepare(replacing(id))
 	rig.Must(t, h.Delete(t.Context(), id))
-	_, err := h.service.Cancel(t.Context(), []string{"tank/" + h.Datasets()[0]})
+	_, _, err := h.service.Cancel(t.Context(), []string{"tank/" + h.Datasets()[0]})
 	rig.Must(t, err)
 	h.WantDatasets()
 }
@@ -316,13 +316,8 @@ func TestAForgottenCopyAnswersNoCommand(t *testing.T) {
 	rig.Must(t, err)
 	rig.Must(t, h.service.Backups.Restorer().ZFS.SetAll(t.Context(), jobs[0].incoming.Dataset.Name, []zfs.Setting{aged}))
 	h.wantRefusal(replacing(id), "has been waiting since")
-}
-
-func TestIncompleteSelectsOtherData(t *testing.T) {
-	h := newHost(t)
-	id := h.damaged("a", volume.NFS)
-	h.mustPrepare(replacing(id))
-	h.wantRefusal(Request{Volumes: []string{id}, Incomplete: true}, "is waiting from an earlier command")
+	h.mustRun(Request{Volumes: []string{id}, From: jobs[0].incoming.UUID})
+	h.wantTexts("good", id)
 }
 
 func TestTheBackupsOfADeletedClaimNeedFrom(t *testing.T) {

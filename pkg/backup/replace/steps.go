@@ -11,7 +11,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/exchange"
-	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -111,30 +110,4 @@ func (s Service) Exchange(ctx context.Context, c Confirmed, progress backup.Prog
 		}
 	}
 	return itemsOf(jobs), nil
-}
-
-// Cancel removes the copies that wait to replace the volumes, and returns their IDs. It also takes the ID of a copy,
-// because its original can be gone.
-func (s Service) Cancel(ctx context.Context, volumeIDs []string) (removed []string, failures error) {
-	listings := map[string][]*record.Volume{}
-	for _, volumeID := range volumeIDs {
-		p, live, err := s.load(ctx, volumeID)
-		if err != nil {
-			return removed, err
-		}
-		original := live.ID
-		if wanted := (volume.ID{Pool: p.Name, Component: live.Substitute().ID}); wanted.Component != "" && live.IsWaitingFor(wanted) {
-			original = wanted
-		}
-		copies, err := s.waitingCopies(ctx, p, original, listings)
-		failures = errors.Join(failures, err)
-		for _, r := range copies {
-			if err := s.Volumes.Exchanger().Drop(ctx, r.ID, original); err != nil {
-				failures = errors.Join(failures, err)
-			} else {
-				removed = append(removed, r.ID.String())
-			}
-		}
-	}
-	return removed, failures
 }

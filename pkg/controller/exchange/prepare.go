@@ -68,7 +68,7 @@ func (x *Exchanger) prepare(ctx context.Context, pair Pair, batch string) error 
 	if err != nil {
 		return err
 	}
-	isAvailable := in != nil && in.UUID == pair.Incoming.UUID && (in.IsWaitingFor(pair.ID) || in.ID == pair.ID && in.Trash != nil)
+	isAvailable := in != nil && in.UUID == pair.Incoming.UUID && (in.IsWaitingFor(out) || in.ID == pair.ID && in.Trash != nil)
 	if !isAvailable || out.UUID != pair.Outgoing || out.UUID == in.UUID {
 		return fault.New(fault.Aborted, "volume %s or its replacement has just changed: repeat the command", pair.ID)
 	}

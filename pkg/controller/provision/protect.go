@@ -84,6 +84,9 @@ func (pr *Provisioner) selectVolumes(ctx context.Context, req ProtectRequest) (l
 		if err != nil {
 			return nil, err
 		}
+		if r.IsWaitingCopy() { // a backup without a claim would hide its exchange from a later restore
+			return nil, fault.New(fault.Precondition, "volume %s waits to replace another, and then gets that one's settings: name that volume", r.ID)
+		}
 		list = append(list, r)
 	}
 	for _, p := range pr.pools.All() {
@@ -95,7 +98,7 @@ func (pr *Provisioner) selectVolumes(ctx context.Context, req ProtectRequest) (l
 			return nil, err
 		}
 		for _, r := range all {
-			if !r.Params.Ephemeral && (req.All || record.ReadOwner(r.Dataset).Namespace == req.Namespace) {
+			if !r.Params.Ephemeral && !r.IsWaitingCopy() && (req.All || record.ReadOwner(r.Dataset).Namespace == req.Namespace) {
 				list = append(list, r)
 			}
 		}

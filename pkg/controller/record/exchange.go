@@ -57,9 +57,16 @@ func (r *Volume) Substitute() (s Substitute) {
 // Setting returns the property that stores s.
 func (s Substitute) Setting() (zfs.Setting, error) { return jsonSetting(volume.PropSubstitute, s) }
 
-// IsWaitingFor reports whether the volume is an unused copy that was made to replace the volume with an ID.
-func (r *Volume) IsWaitingFor(id volume.ID) bool {
-	return r.ID.Pool == id.Pool && r.ID != id && r.Substitute().ID == id.Component && r.Use(time.Now()).IsUnused
+// IsWaitingCopy reports whether the volume is an unused copy that was made to replace another.
+func (r *Volume) IsWaitingCopy() bool {
+	s := r.Substitute()
+	return s.ID != "" && s.ID != r.ID.Component && r.Use(time.Now()).IsUnused
+}
+
+// IsWaitingFor reports whether the volume is a waiting copy for live. A rebind changes live's ID, but not its UUID.
+func (r *Volume) IsWaitingFor(live *Volume) bool {
+	s := r.Substitute()
+	return r.ID.Pool == live.ID.Pool && r.IsWaitingCopy() && (s.ID == live.ID.Component || s.For == live.UUID)
 }
 
 // IsUnusedSinceExchange reports whether an exchange has given the volume its ID, and no node has had it since.

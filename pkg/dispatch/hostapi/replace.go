@@ -27,6 +27,7 @@ type Replacement struct {
 type Canceled struct {
 	WasRunning bool     `json:"wasRunning,omitempty"`
 	Removed    []string `json:"removed,omitempty"`
+	Warnings   []string `json:"warnings,omitempty"`
 }
 
 func (h Host) handleReplacements(on *admin.Server) {
@@ -63,7 +64,7 @@ func (h Host) handleReplacements(on *admin.Server) {
 			}
 			c.WasRunning = c.WasRunning || wasRunning
 		}
-		c.Removed, err = s.Cancel(ctx, volumeIDs)
+		c.Removed, c.Warnings, err = s.Cancel(ctx, volumeIDs)
 		return c, err
 	})
 }

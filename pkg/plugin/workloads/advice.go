@@ -19,6 +19,9 @@ type Advice struct {
 // step has the words of a command.
 type step []string
 
+// object returns the object and the namespace of a step from the function on.
+func (s step) object() string { return s[4] + " " + s[2] }
+
 // Stop returns the lines that stop the workloads, and Start those that start them again. flags follow each kubectl and flux.
 func (a Advice) Stop(flags []string) []string { return script(slices.Concat(a.pause, a.stop), flags) }
 
@@ -28,10 +31,11 @@ func (a Advice) Start(flags []string) []string {
 }
 
 // AlsoStarting adds the commands that start the workloads of an earlier advice, because the user may have stopped them
-// since. It omits that advice's Jobs, which may be gone.
+// since. It omits that advice's Jobs, which may be gone, and the workloads that have a present advice.
 func (a Advice) AlsoStarting(earlier Advice) Advice {
 	lasting := slices.DeleteFunc(slices.Clone(earlier.start), func(s step) bool {
-		return slices.ContainsFunc(s, func(word string) bool { return strings.HasPrefix(word, "job/") })
+		isOutdated := slices.ContainsFunc(a.start, func(present step) bool { return present.object() == s.object() })
+		return isOutdated || strings.HasPrefix(s.object(), "job/")
 	})
 	a.start, a.resume = slices.Concat(lasting, a.start), slices.Concat(earlier.resume, a.resume)
 	return a

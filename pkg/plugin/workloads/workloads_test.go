@@ -107,3 +107,18 @@ func TestStartUndoesEachStopAndOmitsAnEarlierJob(t *testing.T) {
 		t.Errorf("got %s", start)
 	}
 }
+
+func TestOnlyThePresentAdviceStartsAWorkload(t *testing.T) {
+	with := func(spec string) Advice {
+		c := cluster{"pod": ownedBy("apps/v1", "StatefulSet", "db"), "db": manifest("apps/v1", "StatefulSet", "db", "", spec)}
+		a, err := Find(t.Context(), c, []kubectl.Claim{{Meta: kubectl.Meta{Namespace: "shop", Name: "data"}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return a
+	}
+	earlier := with("replicas: 3, persistentVolumeClaimRetentionPolicy: {whenScaled: Delete}")
+	if start := with("replicas: 1").AlsoStarting(earlier).Start(nil); len(start) != 1 || !strings.HasSuffix(start[0], "--replicas=1") {
+		t.Errorf("got %q", start)
+	}
+}
