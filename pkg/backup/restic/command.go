@@ -170,6 +170,9 @@ func (r *Repository) environment(c command, v version, scratch string) (env, sec
 		env = append(env, "RESTIC_FEATURES=device-id-for-hardlinks")
 	}
 	for name, value := range s.Env {
+		if name == "RESTIC_HOST" { // it is the default of --host, so it would hide Tarn's snapshots from each list
+			continue
+		}
 		env = append(env, name+"="+value)
 		if isSecret(name, value) {
 			secrets = append(append(secrets, strings.Split(value, "\n")...), passwordsIn(value)...)

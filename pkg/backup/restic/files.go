@@ -86,17 +86,31 @@ func volumePath(stored string) (string, error) {
 	return path.Clean(rest), nil
 }
 
+// tally sums up a tree without its special files.
+type tally struct{ entries, bytes int64 }
+
+func (t *tally) add(h *tar.Header) {
+	if h.Typeflag != tar.TypeFifo {
+		t.entries++
+	}
+	if h.Typeflag == tar.TypeReg {
+		t.bytes += h.Size
+	}
+}
+
 // ReadFiles is like a recursive ListFiles, but also passes the content of each regular file. Below top, names and the
-// targets of links are exact, and special files are omitted.
+// targets of links are exact, and special files are omitted. It fails unless it has passed all that the backup lists.
 func (r *Repository) ReadFiles(ctx context.Context, id, top string, visit func(*tar.Header, io.Reader) error) error {
 	// restic dumps a file without a header, and a directory as a tar stream of its entries. In that stream, the
 	// special files of the first level look like empty regular files.
 	var first *tar.Header
-	isSpecial := map[string]bool{}
-	err := r.ListFiles(ctx, id, top, false, func(h *tar.Header) error {
+	var listed, found tally
+	isSpecial, listedTop := map[string]bool{}, string([]rune(top))
+	err := r.ListFiles(ctx, id, top, true, func(h *tar.Header) error {
+		listed.add(h)
 		if h.Name == top {
 			first = h
-		} else if h.Typeflag == tar.TypeFifo && len(isSpecial) < maxSpecialFiles {
+		} else if h.Typeflag == tar.TypeFifo && path.Dir(h.Name) == listedTop && len(isSpecial) < maxSpecialFiles {
 			isSpecial[path.Base(h.Name)] = true
 		}
 		return nil
@@ -110,14 +124,21 @@ func (r *Repository) ReadFiles(ctx context.Context, id, top string, visit func(*
 	if err := visit(first, nil); err != nil || first.Typeflag != tar.TypeDir {
 		return err
 	}
-	return r.readDump(ctx, id, storedPath(top), func(stream io.Reader) error {
+	found.add(first)
+	err = r.readDump(ctx, id, storedPath(top), func(stream io.Reader) error {
 		return readArchive(stream, func(h *tar.Header, content io.Reader) error {
 			if h.Typeflag == tar.TypeReg && h.Size == 0 && path.Dir(h.Name) == top && isSpecial[path.Base(h.Name)] {
 				return nil
 			}
+			found.add(h)
 			return visit(h, content)
 		})
 	})
+	// If restic cannot load the list of a directory, `restic dump` omits the remaining files and exits with 0.
+	if isShort := found.entries < listed.entries || found.bytes < listed.bytes; err == nil && isShort {
+		return fmt.Errorf("restic has returned only %d of %d files and directories: repeat the command, or run `tarn backup verify`", found.entries, listed.entries)
+	}
+	return err
 }
 
 func readArchive(stream io.Reader, visit func(*tar.Header, io.Reader) error) error {

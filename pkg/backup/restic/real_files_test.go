@@ -47,3 +47,47 @@ func TestListAndReadFiles(t *testing.T) {
 	fails(t, f.ReadFiles(ctx, id, ".", visit), "restic dump failed")
 	fails(t, f.readDump(ctx, id, odd, func(io.Reader) error { return nil }), "restic dump failed")
 }
+
+// saveWithSeparateList saves five files, and returns the pack that has only the lists of the directory a/b and of
+// an earlier backup.
+func (f *fixture) saveWithSeparateList() (id, pack string) {
+	t, source := f.t, f.t.TempDir()
+	ok(t, errors.Join(os.MkdirAll(source+"/a/b", 0o755), os.WriteFile(source+"/a/b/1", random(10000), 0o600)))
+	must(f.SaveFiles(t.Context(), bind(source), Parent{}, nil, nil))
+	pack = f.packsBySize()[0]
+	for _, name := range []string{"a/0", "a/c", "a/d", "e"} {
+		ok(t, os.WriteFile(source+"/"+name, nil, 0o600))
+	}
+	return must(f.SaveFiles(t.Context(), bind(source), Parent{}, nil, nil)).ID, pack
+}
+
+func TestNoReaderAcceptsALostDirectory(t *testing.T) {
+	f, ctx := newFixture(t), t.Context()
+	id, pack := f.saveWithSeparateList()
+	ok(t, errors.Join(os.Remove(pack), os.RemoveAll(f.config.CacheDir)))
+	const advice = "tarn backup verify"
+	fails(t, f.ReadFiles(ctx, id, ".", func(*tar.Header, io.Reader) error { return nil }), advice)
+	fails(t, f.ListFiles(ctx, id, ".", true, func(*tar.Header) error { return nil }), advice)
+	fails(t, f.Extract(ctx, id, []string{"a"}, t.TempDir()), advice)
+	fails(t, f.RestoreFiles(ctx, id, bind(t.TempDir()), nil), advice)
+}
+
+func TestDirectoryIsLostBetweenListAndDump(t *testing.T) {
+	f := newFixture(t)
+	id, pack := f.saveWithSeparateList()
+	fails(t, f.ReadFiles(t.Context(), id, ".", func(h *tar.Header, _ io.Reader) error {
+		if h.Name != "." {
+			return nil
+		}
+		return errors.Join(os.Remove(pack), os.RemoveAll(f.config.CacheDir))
+	}), "of 8 files and directories")
+}
+
+func TestHostOfAnotherScriptHidesNoBackup(t *testing.T) {
+	f := newFixture(t)
+	id := f.put(random(10))
+	f.env["RESTIC_HOST"] = "laptop"
+	list := must(f.Snapshots(t.Context(), ""))
+	equal(t, len(list), 1)
+	equal(t, list[0].ID, id)
+}
