@@ -16,9 +16,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/plugin/kubectl"
 )
 
-// fieldManager must not start with "kubectl", because Flux takes over the fields of such managers, and removes them.
-const fieldManager = "tarn"
-
 // Create creates the missing objects of the planned claims, and writes a line for each object.
 // It creates nothing if a manifest is invalid, but continues after a claim that fails.
 func (p *Plan) Create(ctx context.Context, manifests []byte, out io.Writer) error {
@@ -85,7 +82,7 @@ func (p *Plan) createObject(ctx context.Context, m *manifest, exists bool, out i
 		if err != nil {
 			return err
 		}
-		if _, err := p.Client.Output(ctx, bytes.NewReader(text), "create", "--field-manager="+fieldManager, "--filename=-"); err != nil {
+		if _, err := p.Client.Output(ctx, bytes.NewReader(text), "create", "--field-manager="+kubectl.FieldManager, "--filename=-"); err != nil {
 			return fmt.Errorf("cannot create %s: %w\nthe volume is ready, so repeat the command to finish", name, err)
 		}
 		result = "created"
