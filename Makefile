@@ -308,9 +308,13 @@ k8s-manifests: build ## [5 min] Apply every overlay and the chart to a real API 
 	hack/k8s/run manifests
 
 .PHONY: owners
-owners: build plugin ## [8 min] Deploy claims with kubectl, Flux and Helm around imports and restores, without a VM (SCENARIOS=Import selects)
+owners: build plugin bin/kubectl-tarn-0.5.0 ## [13 min] Deploy claims with kubectl, Flux and Helm around imports and restores, without a VM (SCENARIOS=Import selects)
 	kubernetes=$$(hack/k8s/binaries); tools=$$(hack/owner-tools); TARN_KUBERNETES=$$kubernetes TARN_OWNER_TOOLS=$$tools \
 		CGO_ENABLED=0 $(GO) test -tags owners -count 1 -v -timeout 1h -run '^TestOwners$$/($(SCENARIOS))' ./test/owners
+
+bin/kubectl-tarn-0.5.0:
+	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive fa8e65dd | tar -x -C "$$source"; \
+	CGO_ENABLED=0 $(GO) build -C "$$source" -ldflags '-s -w' -o '$(CURDIR)/$@' ./cmd/kubectl-tarn
 
 .PHONY: k8s-nvme
 k8s-nvme: build ## [15 min] Turn NVMe on in a real cluster, and test a dead node and the life of a claim

@@ -25,8 +25,8 @@ var layers = [][]string{
 
 	// The kubectl plugin, and its other end in a pod.
 	{"pkg/plugin/cli"},
-	{"pkg/plugin/answer", "pkg/plugin/describe", "pkg/plugin/discard", "pkg/plugin/followup", "pkg/plugin/importer", "pkg/plugin/survey", "pkg/plugin/workloads"},
-	{"pkg/plugin/apply", "pkg/plugin/install", "pkg/plugin/viewer", "pkg/ui"},
+	{"pkg/plugin/answer", "pkg/plugin/describe", "pkg/plugin/discard", "pkg/plugin/followup", "pkg/plugin/importer", "pkg/plugin/survey"},
+	{"pkg/plugin/apply", "pkg/plugin/install", "pkg/plugin/viewer", "pkg/plugin/workloads", "pkg/ui"},
 	{"pkg/plugin/kubectl", "pkg/plugin/unpack", "pkg/remote", "pkg/ui/tunnel"},
 
 	// Commands and the daemon.

@@ -37,6 +37,8 @@ type app struct {
 	t               *testing.T
 	tool, namespace string
 	claims          map[string]*claim
+	// program is the plugin's file in bin.
+	program string
 	// version is that of the chart, and the claims' size in GiB. A label has it too, and another one has it in its name.
 	version int
 }
@@ -44,7 +46,7 @@ type app struct {
 func (s *site) newApp(t *testing.T, tool string, claims map[string]*claim) *app {
 	namespace := strings.ToLower(strings.NewReplacer("TestOwners/", "", "/", "-").Replace(t.Name()))
 	s.kubectl(t, "create", "namespace", namespace)
-	return &app{site: s, t: t, tool: tool, namespace: namespace, claims: claims, version: 1}
+	return &app{site: s, t: t, tool: tool, namespace: namespace, claims: claims, program: "kubectl-tarn", version: 1}
 }
 
 // templatedClaim is deployed as the template of a StatefulSet.
@@ -125,7 +127,7 @@ func (a *app) deploysAsBefore() {
 // tryPlugin runs `kubectl tarn` for the namespace, as the operator.
 func (a *app) tryPlugin(line string, env ...string) (string, error) {
 	env = slices.Concat(env, a.as("operator"), []string{"PATH=" + a.dir, "TARN_CONFIG=" + a.path("router.yaml")})
-	return output(a.t, env, "", built("kubectl-tarn"), append(strings.Fields(line), "--namespace="+a.namespace)...)
+	return output(a.t, env, "", built(a.program), append(strings.Fields(line), "--namespace="+a.namespace)...)
 }
 
 func (a *app) plugin(line string) string {

@@ -45,9 +45,11 @@ func (a *app) edit(plan string) {
 		c, text := a.claims[m[1]], m[2]
 		switch lastWord := text[strings.LastIndex(text, " ")+1:]; {
 		case strings.HasPrefix(text, "set storageClassName"):
-			c.class = lastWord
-		case strings.Contains(text, "has a volumeName") && c.volumeName != "":
-			c.volumeName = lastWord
+			if c.class = strings.TrimSuffix(strings.Fields(text)[3], ","); c.volumeName != "" {
+				c.volumeName = lastWord
+			}
+		case strings.HasPrefix(text, "remove any dataSource"):
+			c.fields = ""
 		case strings.Contains(text, "volumeClaimTemplates"):
 			a.kubectl(a.t, strings.Fields(strings.Split(text, "`")[1])[1:]...)
 		case strings.Contains(text, "VolumeSnapshotClass") && lastWord == c.class:
@@ -77,15 +79,21 @@ func (a *app) move(line string) {
 	a.expand()
 }
 
-const importLine = "import --storage-class tarn"
+const (
+	importLine    = "import --storage-class tarn"
+	volSyncSource = "dataSourceRef: {apiGroup: volsync.backube, kind: ReplicationDestination, name: synced }, "
+)
 
 func importAndUndo(t *testing.T, s *site, tool string) {
 	a := s.newOldApp(t, tool, map[string]*claim{
 		"plain":        {class: "old"},
-		"synced":       {class: "old", fields: "dataSourceRef: {apiGroup: volsync.backube, kind: ReplicationDestination, name: synced }, "},
+		"pinned":       {class: "old"},
+		"synced":       {class: "old", fields: volSyncSource},
 		"static":       {class: "old", volumeName: oldName(), fields: "selector: {matchLabels: {app: db } }, "},
 		templatedClaim: {class: "old"},
 	})
+	a.claims["pinned"].volumeName = a.field("pinned", "{.spec.volumeName}")
+	a.deploy()
 	a.move(importLine)
 	a.move("import --undo")
 }
@@ -101,6 +109,19 @@ func interruptImport(t *testing.T, s *site, tool string) {
 		t.Errorf("the old driver still has:\n%s", left)
 	}
 	a.deploysAsBefore()
+}
+
+// Version 0.5.0 has imported three claims. The present plugin finishes one, repairs a finished one, and returns the third.
+func continueReleasedImports(t *testing.T, s *site, tool string) {
+	a := s.newOldApp(t, tool, map[string]*claim{"open": {class: "old"}, "finished": {class: "old"}, "returned": {class: "old", fields: volSyncSource}})
+	a.program = "kubectl-tarn-0.5.0"
+	a.plugin(importLine)
+	a.plugin("import finished --finish")
+	a.program = "kubectl-tarn"
+	a.plugin("import open --finish")
+	a.plugin("import finished")
+	a.claims["open"].class, a.claims["finished"].class = "tarn", "tarn"
+	a.move("import returned --undo")
 }
 
 func undoWithoutEdits(t *testing.T, s *site, tool string) {

@@ -105,6 +105,7 @@ func (req CloneRequest) createRequest(source *record.Volume) (CreateRequest, err
 	params := source.Params
 	params.Pool, params.Full = source.ID.Pool, req.Full
 	params.Encryption = class.Encryption{} // the default is the source's current KMS
+	params.ZFS = class.Merge(accessProperties(source), params.ZFS)
 	return CreateRequest{
 		Name: owner.Volume, Size: volume.Range{RequiredBytes: source.ClaimedBytes()}, Capabilities: like.Capabilities,
 		Parameters: class.Merge(params.Canonical(), record.OwnerParameters(owner)), Mutable: mutableOf(source),
@@ -123,6 +124,18 @@ func (req CloneRequest) owner(source volume.Owner) (volume.Owner, error) {
 		return o, fault.New(fault.Invalid, "%q is not a valid claim: pass --as with CLAIM or NAMESPACE/CLAIM", volume.Printable(namespace+"/"+o.Claim))
 	}
 	return o, nil
+}
+
+// accessProperties returns the properties without which the ACLs of a volume's files would not apply. An adopted volume
+// has them on its dataset, but not among its parameters.
+func accessProperties(r *record.Volume) map[string]string {
+	own := map[string]string{}
+	for _, name := range []string{"acltype", "xattr"} {
+		if value, isSet := r.Dataset.Own(name); isSet && value != "nfsv4" { // Linux does not enforce that type, so no class has it
+			own[name] = value
+		}
+	}
+	return own
 }
 
 // mutableOf returns the current ZFS properties of a volume that are valid mutable parameters.

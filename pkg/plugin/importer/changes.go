@@ -61,7 +61,7 @@ func (j *job) noteMounts() error {
 		j.addNotes(fmt.Sprintf("its mount options change from %s to those of the class: %s", before, after))
 	}
 	source, err := j.csiSource()
-	if losesFSType := j.theirs.Spec.CSI.FSType != "" && source["fsType"] == ""; losesFSType && j.isForOneNode() {
+	if losesFSType := j.theirs.Spec.CSI.FSType != "" && source["fsType"] == ""; losesFSType && j.isForOneNode() && j.answer.Handle != "" {
 		j.addNotes("Kubernetes no longer applies a pod's fsGroup to it: if you need that, use a class with `fsType: nfs`")
 	}
 	return err

@@ -12,6 +12,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/takeover"
 )
 
+// These are the values of job.idle for a claim that Tarn already serves.
+const imported, finished = "imported", "finished"
+
 // check adds the obstacles that it finds. It returns one that makes further checks pointless.
 func (j *job) check(ctx context.Context) error {
 	if err := j.checkProgress(ctx); err != nil || j.idle != "" {
@@ -26,7 +29,7 @@ func (j *job) check(ctx context.Context) error {
 	if j.Action == Import && (j.journal.IsDone || j.journal.Action == Finish) {
 		// The late step of an overtaken undo can have returned the dataset.
 		if err := j.checkOnHost(ctx, takeover.Locate); err != nil || !j.isAtOldParent() {
-			j.idle = "imported"
+			j.idle = imported
 			return cmp.Or(err, j.checkClaimHasData(), j.checkClassOfClaim())
 		}
 	}
@@ -44,10 +47,14 @@ func (j *job) check(ctx context.Context) error {
 	} else if _, err := j.requireZFSVolume(ctx); err != nil {
 		return err
 	}
-	if err := j.checkOnHost(ctx, step); err != nil || !j.isReady() {
+	if err := j.checkOnHost(ctx, step); err != nil {
 		return err
 	}
-	return errors.Join(j.checkAdmission(ctx), j.noteChanges(ctx), j.listEdits(ctx))
+	// The user reads the notes and the edits while a pod is still an obstacle.
+	if err := errors.Join(j.noteChanges(ctx), j.listEdits(ctx)); err != nil || !j.isReady() {
+		return err
+	}
+	return j.checkAdmission(ctx)
 }
 
 func (j *job) isAtOldParent() bool {
@@ -67,7 +74,7 @@ func (j *job) checkProgress(ctx context.Context) error {
 	case j.theirs.Spec.CSI.Driver == j.Driver && j.Action == Undo:
 		return errors.New("it was not imported, or its import is finished")
 	case j.theirs.Spec.CSI.Driver == j.Driver:
-		j.idle = "finished"
+		j.idle = finished
 	case j.Action == Import:
 		return j.readSource(ctx)
 	default:
@@ -199,13 +206,16 @@ func (j *job) checkOnHost(ctx context.Context, step takeover.Step) (err error) {
 
 // checkAdmission lets the API server check the user's rights and its policies, so that no claim is deleted in vain.
 func (j *job) checkAdmission(ctx context.Context) error {
-	from, to := j.ends()
-	if to == nil {
+	if _, to := j.ends(); to == nil {
 		if err := j.createVolume(ctx, true); err != nil {
 			return err
 		}
 	}
-	if !j.isBoundTo(from) {
+	return j.checkNewClaim(ctx)
+}
+
+func (j *job) checkNewClaim(ctx context.Context) error {
+	if from, _ := j.ends(); !j.isBoundTo(from) {
 		return nil
 	}
 	if err := kubectl.Delete[kubectl.Claim](ctx, j.Kube, j.claim.Meta, true); err != nil {

@@ -32,11 +32,7 @@ type savedClaim struct {
 	Managers []kubectl.Fields `json:"managers,omitempty"`
 }
 
-const (
-	// boundByController is on a claim whose volumeName comes from Kubernetes, and not from its manifest.
-	boundByController = "pv.kubernetes.io/bound-by-controller"
-	lastApplied       = "kubectl.kubernetes.io/last-applied-configuration"
-)
+const lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
 
 // bindingDomains has the annotations in which Kubernetes records a binding.
 var bindingDomains = []string{"pv.kubernetes.io", "volume.kubernetes.io", "volume.beta.kubernetes.io", "volume.alpha.kubernetes.io"}
@@ -48,9 +44,9 @@ func isAboutBinding(key string) bool {
 
 func save(c *kubectl.Claim, volumeMode string) savedClaim {
 	annotations := maps.Clone(c.Annotations)
-	maps.DeleteFunc(annotations, func(key, _ string) bool { return isAboutBinding(key) && key != boundByController })
+	maps.DeleteFunc(annotations, func(key, _ string) bool { return isAboutBinding(key) })
 	return savedClaim{
-		UID: c.UID, Labels: c.Labels, Annotations: annotations, Owners: c.OwnerReferences, Managers: withoutVolumeName(c.ManagedFields),
+		UID: c.UID, Labels: c.Labels, Annotations: annotations, Owners: c.OwnerReferences, Managers: forTools(c.ManagedFields),
 		AccessModes: c.Spec.AccessModes, VolumeMode: volumeMode, Requests: c.Spec.Resources.Requests, Limits: c.Spec.Resources.Limits,
 		DataSource: c.Spec.DataSource, DataSourceRef: c.Spec.DataSourceRef, Selector: c.Spec.Selector,
 	}
@@ -76,7 +72,7 @@ func (j *job) withCurrentClaim() journal {
 		if len(c.OwnerReferences) == 0 {
 			next.Claim.Owners = earlier.Owners
 		}
-		if wasCreatedByTarn(c) {
+		if wasCreatedByTarn(c) && len(earlier.Managers) > 0 {
 			next.Claim.Managers = earlier.Managers
 		}
 	}
@@ -194,10 +190,7 @@ func (j *job) secureClaim(ctx context.Context) error {
 			return err
 		}
 	}
-	final := kubectl.Fields{"annotations": kubectl.Fields{annotation: nil}}
-	if wasCreatedByTarn(j.claim) && len(saved.Managers) > 0 {
-		final["managedFields"] = saved.Managers
-	}
+	final := kubectl.Fields{"annotations": kubectl.Fields{annotation: nil}, "managedFields": saved.Managers}
 	for _, metadata := range []kubectl.Fields{complete, final} {
 		claim, err := kubectl.Patch[kubectl.Claim](ctx, j.Kube, j.claim.Meta, metadata, nil)
 		if err != nil {

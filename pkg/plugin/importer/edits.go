@@ -28,9 +28,10 @@ func (j *job) listEdits(ctx context.Context) error {
 	if name, howToPause := workloads.ManagerOf(kubectl.Meta{Labels: saved.Labels, Annotations: saved.Annotations}); howToPause != "" {
 		j.addNotes(fmt.Sprintf("it is managed by %s: %s, and resume after the edits", name, howToPause))
 	}
-	j.addEdit("set storageClassName to %s", cmp.Or(j.nextClass(), `""`))
-	if _, isBoundByKubernetes := saved.Annotations[boundByController]; !isBoundByKubernetes {
-		j.addEdit("if the manifest has a volumeName, set it to %s", j.nextVolume())
+	// The claim does not show whether its manifest has a volumeName, because users also add the one that it has got.
+	j.addEdit("set storageClassName to %s, even if the manifest has none; if it has a volumeName, set that to %s", cmp.Or(j.nextClass(), `""`), j.nextVolume())
+	if !j.journal.KeepsSources {
+		j.addEdit("remove any dataSource, dataSourceRef and selector, which an earlier plugin has dropped from the claim")
 	}
 	if from, _ := j.ends(); j.isBoundTo(from) {
 		j.listDroppedFields(from)

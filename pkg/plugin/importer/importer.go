@@ -87,7 +87,7 @@ func (im *Importer) Run(ctx context.Context, s Selection) error {
 	}
 	failures := 0
 	for _, j := range jobs {
-		if j.isReady() && !im.IsDryRun {
+		if (j.isReady() || j.isServed()) && !im.IsDryRun {
 			if err := cmp.Or(j.runAndReport(ctx), ctx.Err()); err != nil {
 				return err
 			}
@@ -101,6 +101,11 @@ func (im *Importer) Run(ctx context.Context, s Selection) error {
 }
 
 func (j *job) isReady() bool { return j.idle == "" && len(j.obstacles) == 0 }
+
+// isServed reports whether the claim already belongs to Tarn, and needs at most a repair.
+func (j *job) isServed() bool {
+	return (j.idle == imported || j.idle == finished) && len(j.obstacles) == 0
+}
 
 // addObstacles ignores nil errors.
 func (j *job) addObstacles(errs ...error) {
@@ -139,9 +144,12 @@ func (j *job) run(ctx context.Context) error {
 	steps := map[Action][]func(context.Context) error{
 		Import: {j.begin, j.onHost(takeover.Prepare), j.reserve, j.deleteClaim, j.onHost(takeover.Move), j.createClaim, j.endImport},
 		Undo:   {j.begin, j.onHost(takeover.Return), j.resizeZFSVolume, j.reserve, j.deleteClaim, j.createClaim, j.endUndo},
-		Finish: {j.beginFinish, j.onHost(takeover.Finish), j.deleteZFSVolume, j.endFinish},
+		Finish: {j.repairClaim, j.beginFinish, j.onHost(takeover.Finish), j.deleteZFSVolume, j.endFinish},
+	}[j.Action]
+	if j.isServed() {
+		steps = []func(context.Context) error{j.repairClaim}
 	}
-	for _, step := range steps[j.Action] {
+	for _, step := range steps {
 		// Kubernetes' controllers change the same objects. Each step that writes reads them again first.
 		err := await(ctx, "the objects to stop changing", func() (bool, error) {
 			if err := step(ctx); !kubectl.IsConflict(err) {

@@ -32,6 +32,9 @@ type journal struct {
 	OldClass  string           `json:"oldClass"`
 	Request   takeover.Request `json:"request"`
 
+	// KeepsSources is false if version 0.5.0 has worked on the import, and so has dropped the claim's sources and selector.
+	KeepsSources bool `json:"keepsSources,omitempty"`
+
 	// Policy is the reclaim policy to restore. Capacity and Claim come from the last time that the claim was bound.
 	Policy   string     `json:"policy"`
 	Capacity string     `json:"capacity"`

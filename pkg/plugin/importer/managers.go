@@ -1,8 +1,11 @@
 package importer
 
 import (
+	"context"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/plugin/kubectl"
 )
@@ -26,8 +29,15 @@ func wasCreatedByTarn(c *kubectl.Claim) bool {
 	})
 }
 
-// withoutVolumeName returns managedFields in which volumeName has no manager, so that no program tries to remove it.
-func withoutVolumeName(entries []kubectl.Fields) (result []kubectl.Fields) {
+// isCreator reports whether an entry only stems from the creation of a claim by the plugin. Version 0.5.0 has used
+// kubectl's default manager. Nothing applies a manifest under these names.
+func isCreator(entry kubectl.Fields) bool {
+	return entry["manager"] == kubectl.FieldManager || entry["manager"] == "kubectl-create"
+}
+
+// forTools returns managedFields without the claim's creator, and without a manager for volumeName, so that no program
+// tries to remove that field.
+func forTools(entries []kubectl.Fields) (result []kubectl.Fields) {
 	for _, entry := range entries {
 		spec, all := specOf(entry)
 		entry, all, spec = maps.Clone(entry), maps.Clone(all), maps.Clone(spec)
@@ -36,10 +46,31 @@ func withoutVolumeName(entries []kubectl.Fields) (result []kubectl.Fields) {
 		if len(spec) > 0 {
 			all["f:spec"] = spec
 		}
-		if len(all) > 0 {
+		if len(all) > 0 && !isCreator(entry) {
 			entry["fieldsV1"] = all
 			result = append(result, entry)
 		}
 	}
 	return result
+}
+
+// isExposedToFlux reports whether Flux would take volumeName over, fail to remove it, and with force delete the claim.
+func isExposedToFlux(c *kubectl.Claim) bool {
+	return slices.ContainsFunc(c.ManagedFields, func(entry kubectl.Fields) bool {
+		spec, _ := specOf(entry)
+		return spec["f:volumeName"] != nil && strings.HasPrefix(fmt.Sprint(entry["manager"]), "kubectl")
+	})
+}
+
+// repairClaim frees the fields of a claim that version 0.5.0 has created. It changes no other claim.
+func (j *job) repairClaim(ctx context.Context) error {
+	claim, err := kubectl.Get[kubectl.Claim](ctx, j.Kube, j.name().Namespace, j.name().Claim, kubectl.WithManagers)
+	if claim == nil || !isExposedToFlux(claim) {
+		return err
+	}
+	if _, err := kubectl.Patch[kubectl.Claim](ctx, j.Kube, claim.Meta, kubectl.Fields{"managedFields": forTools(claim.ManagedFields)}, nil); err != nil {
+		return err
+	}
+	j.addNotes("repaired its field managers, so that Flux and Helm can change it")
+	return nil
 }

@@ -17,7 +17,6 @@ func TestDryRunNamesChangesAndEdits(t *testing.T) {
 		{"a second pod", zvKey, "spec: {shared: 'no'}"},
 		{"first run `flux -n flux-system suspend kustomization apps`", claimKey, "metadata: {labels: " + fluxLabels + "}"},
 		{"edit: remove the PersistentVolume pvc-", oldKey, "metadata: {labels: " + fluxLabels + "}"},
-		{"edit: if the manifest has a volumeName, set it to tarn-" + uuid, claimKey, "metadata: {annotations: {" + boundByController + ": null}}"},
 		{"edit: remove volumeAttributesClassName", claimKey, "spec: {volumeAttributesClassName: fast}"},
 		{"edit: remove the annotation " + legacyClass, claimKey, "metadata: {annotations: {" + legacyClass + ": old}}"},
 		{"replace the VolumeSnapshotClass zfs by a new one for tarn", "volumesnapshotclasses.snapshot.storage.k8s.io/zfs", "driver: zfs"},
@@ -25,8 +24,7 @@ func TestDryRunNamesChangesAndEdits(t *testing.T) {
 		inWorld(t, c.text, func(w *world) {
 			w.put(oldKey, "spec: {mountOptions: [noatime]}")
 			w.put(zvKey, "spec: {shared: 'yes'}")
-			w.put(claimKey, "metadata: {annotations: {"+boundByController+": 'yes'}}")
-			if out := w.run(Import, dryRun); !strings.HasSuffix(out, "ready\n\nshop/data: edit: set storageClassName to new\n<nil>") {
+			if out := w.run(Import, dryRun); !strings.HasSuffix(out, "ready\n\nshop/data: edit: set storageClassName to new, even if the manifest has none; if it has a volumeName, set that to tarn-"+uuid+"\n<nil>") {
 				w.t.Errorf("a plain claim needs more than its class:\n%s", out)
 			}
 			w.put(c.key, c.patch)
@@ -91,3 +89,29 @@ func TestUndoNamesTheFormerPolicy(t *testing.T) {
 		w.want(oldKey, "spec persistentVolumeReclaimPolicy", retain)
 	})
 }
+
+func TestEditsShowWhileAPodRuns(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.put("pods/db-0", "spec: {volumes: [{persistentVolumeClaim: {claimName: data}}]}")
+		if out := w.run(Import, dryRun); !strings.Contains(out, "db-0 uses it") || !strings.Contains(out, "note: ") || !strings.Contains(out, "edit: ") {
+			w.t.Error(out)
+		}
+	})
+}
+
+func TestQuotaIsCheckedAgainBeforeTheFirstChange(t *testing.T) {
+	inWorld(t, "", func(w *world) {
+		w.put("resourcequotas/full", "status: {hard: {persistentvolumeclaims: '1'}, used: {persistentvolumeclaims: '2'}}")
+		w.beforeChange = func() error { w.t.Error("something was changed"); return kill() }
+		out := w.run(Import, func(im *Importer) {
+			im.Out = writerFunc(func() { w.refusal = "Forbidden) exceeded quota: (other" }) // the plan has been printed
+		})
+		if !strings.Contains(out, "need your attention") {
+			w.t.Error(out)
+		}
+	})
+}
+
+type writerFunc func()
+
+func (f writerFunc) Write(p []byte) (int, error) { f(); return len(p), nil }

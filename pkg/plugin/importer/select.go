@@ -63,7 +63,7 @@ func (im *Importer) jobOf(pv kubectl.Volume, all []kubectl.Volume) *job {
 	case stored.Action == "" && pv.Status.Phase != "Bound" && err == nil:
 		return nil
 	case stored.Action == "":
-		j.journal = journal{Driver: im.Driver, OldVolume: pv.Name, OldClass: pv.Spec.StorageClassName}
+		j.journal = journal{Driver: im.Driver, OldVolume: pv.Name, OldClass: pv.Spec.StorageClassName, KeepsSources: true}
 		j.journal.Request.Claim = volume.Owner{Namespace: pv.Spec.ClaimRef.Namespace, Claim: pv.Spec.ClaimRef.Name}
 	case pv.Name == stored.OldVolume:
 	case slices.ContainsFunc(all, func(other kubectl.Volume) bool { return other.Name == stored.OldVolume }):

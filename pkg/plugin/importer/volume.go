@@ -18,6 +18,9 @@ func (j *job) begin(ctx context.Context) error {
 	if err := cmp.Or(j.checkObjects(), j.checkUnused(ctx)); err != nil {
 		return err
 	}
+	if err := j.checkNewClaim(ctx); err != nil { // those claims may also have used up a quota
+		return err
+	}
 	next := j.withCurrentClaim()
 	next.Action, next.IsDone, next.Command = j.Action, false, rand.Text()
 	if err := j.store(ctx, j.theirs, next, retain); err != nil {
@@ -52,7 +55,7 @@ func (j *job) reserve(ctx context.Context) error {
 	if to == nil {
 		err = j.createVolume(ctx, false)
 	} else {
-		name, err = to.Name, j.patch(ctx, to, kubectl.Fields{boundByController: nil}, j.reservation())
+		name, err = to.Name, j.patch(ctx, to, kubectl.Fields{"pv.kubernetes.io/bound-by-controller": nil}, j.reservation())
 	}
 	if err != nil {
 		return err

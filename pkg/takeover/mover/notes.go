@@ -3,6 +3,8 @@ package mover
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -32,7 +34,7 @@ func (c *call) noteProperties(plan propertyPlan) {
 	for _, p := range plan.changes {
 		switch p.name {
 		case "sharenfs":
-			c.note("its NFS share ends, so only the cluster's nodes can mount it")
+			c.note("its NFS share ends (sharenfs=%s): the nodes of its pods get write access instead, with the class's squash: %s", volume.Printable(p.from), cmp.Or(c.Parameters["squash"], "none"))
 		case "sharesmb":
 			c.note("its SMB share ends")
 		default:
@@ -54,5 +56,22 @@ func (c *call) noteQuota(sizeBytes int64) {
 		c.note("a refquota of %s replaces its quota of %s, so snapshots no longer count", size, volume.Size(quota).Rounded())
 	case c.dataset.Bytes("refquota") != sizeBytes:
 		c.note("it gets a refquota of %s", size)
+	}
+}
+
+// noteLaterSettings names the properties that an undo takes back. An administrator may have set them since the move.
+func (c *call) noteLaterSettings() {
+	var reverted []string
+	for _, name := range slices.Sorted(maps.Keys(c.journal.Properties)) {
+		now, isOwn := c.dataset.Own(name)
+		_, isAdopted := adoptedValues[c.dataset.Type()][name]
+		_, isQuota := limitedBy[name]
+		isTarns := isAdopted || isQuota || strings.HasPrefix(name, volume.PropPrefix)
+		if isOwn && now != c.journal.Properties[name] && !isTarns {
+			reverted = append(reverted, name+"="+volume.Printable(now))
+		}
+	}
+	if len(reverted) > 0 {
+		c.note("these properties get back what they had or inherited before the import: %s", strings.Join(reverted, ", "))
 	}
 }

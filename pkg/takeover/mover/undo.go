@@ -50,6 +50,7 @@ func (c *call) checkUndo(ctx context.Context) error {
 		c.addObstacles(refusal("another dataset has taken the name %s: rename it", c.journal.From))
 	}
 	c.addObstacles(c.checkRename(ctx, path.Dir(c.journal.From)), c.checkDependents(ctx))
+	c.noteLaterSettings()
 	if !c.pool.HasJob(r.ID) { // a backup gives way
 		c.addObstacles(c.checkUsers())
 	}
