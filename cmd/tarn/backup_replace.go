@@ -92,7 +92,7 @@ func (d *replaceDialog) run(s *backupSession, req backup.RestoreRequest, cancels
 		return err
 	}
 	if cancels {
-		return cancelReplacement(s.command, r)
+		return d.cancel(s.command, r)
 	}
 	items, err := r.Plan(ctx, line.show)
 	line.replace("")
@@ -173,8 +173,8 @@ func awaitExchange(c *cobra.Command, r *dispatch.Replacement, confirmed []replac
 	return nil, fmt.Errorf("stopped waiting for the workloads: %w", limited.Err())
 }
 
-func cancelReplacement(c *cobra.Command, r *dispatch.Replacement) error {
-	result, err := r.Cancel(c.Context())
+func (d *replaceDialog) cancel(c *cobra.Command, r *dispatch.Replacement) error {
+	result, err := r.Cancel(c.Context(), d.yes)
 	printWarnings(c, result.Warnings...)
 	if err == nil && !result.WasRunning && len(result.Removed) == 0 {
 		return errors.New("no replacement of these claims is running or waiting: see `tarn status`")

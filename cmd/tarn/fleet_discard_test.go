@@ -106,3 +106,28 @@ func TestGrowChangesOnlyRestoredVolumes(t *testing.T) {
 	s.prints(grow, "!grew")
 	s.fails("backup grow a/one", "must be ID=BYTES")
 }
+
+func TestDiscardRefusesACopyThatHasDisplacedAClaimsOwnData(t *testing.T) {
+	for _, kept := range [][]string{{"keepDeleted", "7d"}, {"backup", "offsite"}} {
+		s, a, _ := hostsWithBackups(t, true, "data")
+		own := a.create("own", "trial", kept...)
+		s.prints("backup run")
+		rig.Must(t, a.Delete(t.Context(), own))
+		id := s.restoreTrial("--as trial")
+		s.prints(discardTrial + " --dry-run")
+		a.MustPublish(rig.To(volume.Volume{ID: id}, rig.NodeA))
+		rig.Must(t, a.Unpublish(t.Context(), id, rig.NodeA))
+		s.fails(discardTrial, "has taken the place of a/own")
+	}
+}
+
+func TestATrialsNameCanBeUsedAgain(t *testing.T) {
+	s, a, _ := hostsWithBackups(t, true, "data")
+	for range 2 {
+		id := s.restoreTrial("--as trial")
+		a.MustPublish(rig.To(volume.Volume{ID: id}, rig.NodeA))
+		rig.Must(t, a.Unpublish(t.Context(), id, rig.NodeA))
+		s.prints("backup run shop/trial")
+		s.prints(discardTrial)
+	}
+}

@@ -41,9 +41,13 @@ func (s *Service) List(ctx context.Context, scope Scope, progress Progress) (r R
 
 // addAll adds some backups of a volume.
 func (r *Result) addAll(t *targetState, v catalog.View, series, some catalog.Series) {
-	origin := v.InstallationOf(series)
+	origin, current := v.InstallationOf(series), v.Current(series).Newest().Volume
 	for _, e := range some {
-		r.add(t, e).Origin = origin
+		row := r.add(t, e)
+		row.Origin = origin
+		if current != series.Newest().Volume {
+			row.CurrentVolume = current
+		}
 	}
 }
 

@@ -20,6 +20,8 @@ type Row struct {
 	catalog.Entry
 	// Origin is the value for --installation that selects the backup. A run omits it.
 	Origin string `json:"origin,omitempty"`
+	// CurrentVolume is the ID that a restore gives the volume. It is empty unless a rebind has changed the ID since the last backup.
+	CurrentVolume string `json:"currentVolume,omitempty"`
 	// Unchanged is true if a run did not have to read the volume.
 	Unchanged bool `json:"unchanged,omitempty"`
 	// Restored is the volume that a restore has made.

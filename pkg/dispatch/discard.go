@@ -11,6 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/backup/discard"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/dispatch/hostapi"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -42,10 +43,39 @@ func (b Backups) PlanDiscard(ctx context.Context, scope backup.Scope, name strin
 	if err != nil {
 		return none, err
 	}
+	if err := b.checkDisplacesNoData(ctx, scope, c); err != nil {
+		return none, err
+	}
 	if original.UUID != c.Original {
 		c.Doubt = cmp.Or(c.Doubt, "its original has been restored from a backup since")
 	}
 	return DiscardPlan{c, cmp.Or(original.Owner.String(), original.ID)}, nil
+}
+
+// checkDisplacesNoData refuses a used copy whose claim has had a volume of its own. The copy has replaced that volume, so
+// the next claim with that name would get the discarded data in its place.
+func (b Backups) checkDisplacesNoData(ctx context.Context, scope backup.Scope, c discard.Copy) error {
+	if !c.IsChosen {
+		return nil
+	}
+	var earlier []string
+	for _, e := range (Trash{b.Fleet}).List(ctx).Entries { // a host that does not answer must not block each removal
+		if e.Owner.HasClaimOf(c.Owner) {
+			earlier = append(earlier, e.ID)
+		}
+	}
+	scope.Names = []string{c.Owner.String()}
+	list, err := b.List(ctx, scope, func(admin.Progress) {})
+	for _, row := range list.Backups {
+		if row.Owner.HasClaimOf(c.Owner) {
+			earlier = append(earlier, row.Volume)
+		}
+	}
+	if at := slices.IndexFunc(earlier, func(id string) bool { return !copyID.MatchString(id) }); at >= 0 {
+		return fault.New(fault.Precondition, "volume %s is not a trial copy, because it has taken the place of %s as the data of claim %s: "+
+			"to go back, delete the claim, and choose that volume for the next one", c.Volume, earlier[at], c.Owner)
+	}
+	return err
 }
 
 func (b Backups) findCopy(ctx context.Context, name string) (string, error) {

@@ -172,9 +172,9 @@ func (r *Replacement) Exchange(ctx context.Context, confirmed []replace.Item, pr
 }
 
 // Cancel ends the restore, and removes the waiting copies.
-func (r *Replacement) Cancel(ctx context.Context) (all hostapi.Canceled, failures error) {
+func (r *Replacement) Cancel(ctx context.Context, isConfirmed bool) (all hostapi.Canceled, failures error) {
 	for _, h := range r.shares.hosts(r.fleet) {
-		c, err := call(ctx, h, hostapi.CancelReplacement, r.shares[h], nil)
+		c, err := call(ctx, h, hostapi.CancelReplacement, replace.Cancellation{Volumes: r.shares[h], IsConfirmed: isConfirmed}, nil)
 		all.Removed, all.Warnings = append(all.Removed, c.Removed...), append(all.Warnings, c.Warnings...)
 		all.WasRunning, failures = all.WasRunning || c.WasRunning, errors.Join(failures, err)
 	}

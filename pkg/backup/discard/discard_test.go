@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/backup/restore"
 	"github.com/tarn-csi/tarn/pkg/backup/target"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakebackup"
@@ -187,5 +189,35 @@ func TestBackupsOfAUsedCopyRemain(t *testing.T) {
 	r := h.mustDiscard()
 	if left, err := h.service.listBackups(t.Context(), backup.Scope{}, uuid); len(left) != 1 || len(r.Warnings) != 1 {
 		t.Errorf("got %d backups and the warnings %q: %v", len(left), r.Warnings, err)
+	}
+}
+
+func TestACopyOfAnotherClaimIsRefused(t *testing.T) {
+	h := newHost(t, volume.NFS)
+	binding := report.Binding{VolumeID: h.id, UUID: h.mustPlan().UUID, Namespace: "shop", Claim: "orders", PersistentVolume: path.Base(h.id)}
+	rig.Must(t, h.Provisioner().RecordClaim(t.Context(), binding))
+	_, err := h.plan()
+	rig.WantKind(t, err, fault.Precondition, "restored for shop/trial and now belongs to claim shop/orders")
+}
+
+func TestARestoredCopyKeepsItsOriginal(t *testing.T) {
+	h := newHost(t, volume.NFS)
+	original := h.mustPlan().Original
+	h.publish()
+	rig.Must(t, h.Unpublish(t.Context(), h.id, rig.NodeA))
+	h.must(h.service.Backups.BackUp(t.Context(), backup.Scope{}, ignoreProgress))
+	rig.Must(t, h.Delete(t.Context(), h.id))
+	h.must(h.service.Backups.Restore(t.Context(), backup.RestoreRequest{Scope: backup.Scope{Selection: catalog.Selection{Names: []string{"shop/trial"}}}}, ignoreProgress))
+	if got := h.mustPlan().Original; got != original {
+		t.Errorf("the original is %s, want %s", got, original)
+	}
+}
+
+func TestAKeptCopyIsEvictedLikeAnyDeletedVolume(t *testing.T) {
+	h := newHost(t, volume.NFS)
+	h.write(h.dataset, "work")
+	h.mustDiscard()
+	if kept := h.Pools().Find("tank").Index.ListTombstones(); len(kept) != 1 || kept[0].IsGuarded() {
+		t.Errorf("the trash has %v", kept)
 	}
 }

@@ -3,6 +3,7 @@
 package discard
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -41,6 +42,8 @@ type Copy struct {
 	// Original is the UUID of the volume whose backup the copy has, and Time is the time of that data.
 	Original string    `json:"original"`
 	Time     time.Time `json:"time,omitzero"`
+	// IsChosen is true once the copy counts as the data of its claim, because a pod has used it.
+	IsChosen bool `json:"chosen,omitempty"`
 	// Nodes lists the nodes that have the copy. The following fields are set only if it is empty.
 	Nodes        []string `json:"nodes,omitempty"`
 	WrittenBytes int64    `json:"writtenBytes"`
@@ -100,6 +103,7 @@ func checkIsTrial(v *record.Volume) error {
 	restored := record.ReadRestored(v.Dataset)
 	_, isReplacement := v.Dataset.Own(volume.PropSubstitute)
 	isRestoredCopy := strings.HasPrefix(v.ID.Component, catalog.CopyPrefix) && restored.Backup != "" && len(restored.Predecessors) > 0
+	claim := record.ReadOwner(v.Dataset).String()
 	switch {
 	case isReplacement:
 		return fault.New(fault.Precondition, "volume %s is not a trial copy, because it belongs to a replacement: see `tarn backup restore --help` for --undo and --cancel", v.ID)
@@ -107,6 +111,8 @@ func checkIsTrial(v *record.Volume) error {
 		return fault.New(fault.Precondition, "volume %s is not a trial copy, because a rebind has given it to a claim: to remove it, delete that claim", v.ID)
 	case !isRestoredCopy:
 		return fault.New(fault.Precondition, "volume %s is not a trial copy, because `backup restore --as` has not made it: to remove it, delete its claim", v.ID)
+	case restored.TrialClaim != "" && restored.TrialClaim != claim:
+		return fault.New(fault.Precondition, "volume %s is no longer a trial copy, because it was restored for %s and now belongs to claim %s", v.ID, volume.Printable(restored.TrialClaim), claim)
 	}
 	return nil
 }
@@ -118,7 +124,8 @@ func (s Service) describe(ctx context.Context, v *record.Volume) (Copy, error) {
 	}
 	restored := record.ReadRestored(v.Dataset)
 	c := Copy{
-		Volume: v.ID.String(), UUID: v.UUID, Owner: record.ReadOwner(v.Dataset), Original: restored.Predecessors[0], Time: restored.CopyOf, Nodes: v.Nodes(),
+		Volume: v.ID.String(), UUID: v.UUID, Owner: record.ReadOwner(v.Dataset), Original: cmp.Or(restored.TrialOf, restored.Predecessors[0]),
+		Time: restored.CopyOf, Nodes: v.Nodes(), IsChosen: v.Choice().Number > 0,
 	}
 	if len(c.Nodes) > 0 {
 		return c, nil

@@ -29,7 +29,7 @@ func TestCancelKeepsTheLastCopyOfAnExpiredBackup(t *testing.T) {
 	h.backUp()
 	_, err := h.service.Backups.Forget(t.Context(), backup.ForgetRequest{Apply: true, Confirmed: []string{c.Items[0].Backup}}, silent)
 	rig.Must(t, err)
-	if _, warnings, err := h.service.Cancel(t.Context(), []string{id}); err != nil || len(warnings) != 1 {
+	if _, warnings, err := h.service.Cancel(t.Context(), Cancellation{Volumes: []string{id}}); err != nil || len(warnings) != 1 {
 		t.Fatal(warnings, err)
 	}
 	_, err = h.Trash().Restore(t.Context(), h.Trashed(name))
@@ -126,4 +126,27 @@ func TestOwnBackupsCountWhateverTheClaimsNameHas(t *testing.T) {
 	rig.Must(t, h.Provisioner().RecordClaim(t.Context(), report.Binding{VolumeID: id, UUID: h.volume(id).UUID, Claim: "renamed", Namespace: "shop", PersistentVolume: "b"}))
 	h.mustRun(replacing(id))
 	h.wantTexts("good", id)
+}
+
+func TestIncompleteSelectsOtherDataThanACompleteCopyHas(t *testing.T) {
+	h := newHost(t)
+	id := h.damaged("a", volume.NFS)
+	h.mustPrepare(replacing(id))
+	h.wantRefusal(Request{Volumes: []string{id}, Incomplete: true}, "is waiting from an earlier command")
+}
+
+func TestAFullPoolDestroysAWrittenCopyOnlyByItsOwnID(t *testing.T) {
+	h := newHost(t)
+	id := h.damaged("a", volume.NFS)
+	h.mustPrepare(replacing(id))
+	copied := "tank/" + h.waitingCopy()
+	h.write(copied, "repaired")
+	h.Pool.Resize(64 << 10)
+	for _, c := range []Cancellation{{Volumes: []string{id}, IsConfirmed: true}, {Volumes: []string{copied}}} {
+		_, _, err := h.service.Cancel(t.Context(), c)
+		rig.WantKind(t, err, fault.Exhausted, "has been written", "pass its ID "+copied)
+	}
+	_, _, err := h.service.Cancel(t.Context(), Cancellation{Volumes: []string{copied}, IsConfirmed: true})
+	rig.Must(t, err)
+	h.WantDatasets("a")
 }

@@ -286,7 +286,10 @@ func (s Service) findCopy(ctx context.Context, p *pool.Pool, j *job, req Request
 	mark, uuid := copies[0].Substitute(), copies[0].UUID
 	isNamed := req.From == uuid
 	// The user adds --incomplete after a refusal, which one copy among several can have caused.
-	isRepetition := mark.Selection == req.selection() || mark.Selection+" "+incompleteFlag == req.selection()
+	hasIncompleteCopy := slices.ContainsFunc(listings[p.Name], func(r *record.Volume) bool {
+		return r.IsWaitingCopy() && r.MissingFiles() != "" && r.Substitute().Selection == mark.Selection
+	})
+	isRepetition := mark.Selection == req.selection() || hasIncompleteCopy && mark.Selection+" "+incompleteFlag == req.selection()
 	switch {
 	case len(copies) > 1 || mark.For != j.live.UUID:
 		return fault.New(fault.Precondition, "the copy %s is waiting for another volume with this ID, or is one of several: add --cancel first", copies[0].ID)

@@ -159,7 +159,7 @@ func TestAWaitingCopyGoesOnlyWithCancel(t *testing.T) {
 	if found, err := h.Pools().FindVolume(t.Context(), "shop/a"); err != nil || found != id {
 		t.Errorf("the claim's name finds %s and %v", found, err)
 	}
-	if removed, warnings, err := h.service.Cancel(t.Context(), []string{id}); err != nil || len(removed) != 1 || len(warnings) > 0 {
+	if removed, warnings, err := h.service.Cancel(t.Context(), Cancellation{Volumes: []string{id}}); err != nil || len(removed) != 1 || len(warnings) > 0 {
 		t.Fatal(removed, err)
 	}
 	h.WantDatasets("a")
@@ -299,7 +299,7 @@ func TestTheCopyOfADeletedVolumeIsCanceledByItsOwnID(t *testing.T) {
 	id := h.damaged("a", volume.NFS)
 	h.mustPrepare(replacing(id))
 	rig.Must(t, h.Delete(t.Context(), id))
-	_, _, err := h.service.Cancel(t.Context(), []string{"tank/" + h.Datasets()[0]})
+	_, _, err := h.service.Cancel(t.Context(), Cancellation{Volumes: []string{"tank/" + h.Datasets()[0]}})
 	rig.Must(t, err)
 	h.WantDatasets()
 }

@@ -183,6 +183,10 @@ func (h *Host) addProperties(parent zfs.Dataset, req *provision.FillRequest, b c
 	if b.Use.IsUnused && len(b.Predecessors) > 0 {
 		req.Restored.Original = cmp.Or(b.Use.Original, b.Predecessors[0])
 	}
+	req.Restored.TrialClaim, req.Restored.TrialOf = b.Use.TrialClaim, b.Use.TrialOf
+	if o.As != "" {
+		req.Restored.TrialClaim, req.Restored.TrialOf = req.Owner.String(), b.UUID
+	}
 	req.Restored.IsImported = b.Use.IsImported || !req.Owner.HasClaimOf(b.Owner)
 	req.Restored = req.Restored.Replacing(o.Earlier[req.Owner.String()]...)
 	if o.Prepare != nil {

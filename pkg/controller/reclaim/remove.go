@@ -44,7 +44,7 @@ func (rc *Reclaimer) Remove(ctx context.Context, volumeID string, removal Remova
 			if err := rc.bin.PrepareToKeep(ctx, p); err != nil {
 				return err
 			}
-			dispose = rc.bin.Keep
+			dispose = rc.bin.KeepCopy
 		}
 		if err := rc.makeIdle(ctx, p, r); err != nil {
 			return err

@@ -25,6 +25,10 @@ type Use struct {
 	CopyOf time.Time `json:"copyOf,omitzero"`
 	// Original is the UUID of the volume that wrote the data. Only a copy of an unused copy has it.
 	Original string `json:"original,omitempty"`
+	// TrialClaim is the claim that --as has named, and TrialOf the UUID of the volume whose backup it has got.
+	// A restore of such a copy from its own backups keeps both.
+	TrialClaim string `json:"trialClaim,omitempty"`
+	TrialOf    string `json:"trialOf,omitempty"`
 	// IsUnused is true from a restore until the first publication.
 	IsUnused bool `json:"unused,omitempty"`
 	// IsImported is true for an unused copy whose data is from another claim, or may be from another installation.

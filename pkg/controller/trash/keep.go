@@ -36,12 +36,21 @@ func (b *Bin) PrepareToKeep(ctx context.Context, p *pool.Pool) error {
 // Keep moves a replaced or discarded volume to the trash, and guards it like one with rebind. Unlike Put, it never destroys a volume.
 // The volume gets a new identity, so that no old mount can reach it if it returns.
 func (b *Bin) Keep(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	return b.keep(ctx, p, r, true)
+}
+
+// KeepCopy is like Keep for a copy that a user has given up. It has no more guard against an eviction than its class gives it.
+func (b *Bin) KeepCopy(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	return b.keep(ctx, p, r, false)
+}
+
+func (b *Bin) keep(ctx context.Context, p *pool.Pool, r *record.Volume, isClaimed bool) error {
 	identity, err := record.NewIdentity(r.Dataset, volume.NewUUID())
 	if err != nil {
 		return err
 	}
 	now := time.Now().UTC()
 	keep, _ := r.Retention()
-	r.Trash = &record.TrashMark{At: now, Until: now.Add(max(keep, class.KeepForRebind)), IsClaimed: true}
+	r.Trash = &record.TrashMark{At: now, Until: now.Add(max(keep, class.KeepForRebind)), IsClaimed: isClaimed}
 	return b.markAndMove(ctx, p, r, identity...)
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
-// These are the steps of `tarn backup restore --replace`. The last takes the IDs of the volumes.
+// These are the steps of `tarn backup restore --replace`.
 const (
 	PlanReplacement     admin.Method[Replacement, admin.Progress, []replace.Item] = "PlanReplacement"
 	RestoreReplacement  BackupCall[Replacement]                                   = "RestoreReplacement"
 	ExchangeReplacement admin.Method[Replacement, admin.Progress, []replace.Item] = "ExchangeReplacement"
-	CancelReplacement   admin.Method[[]string, admin.None, Canceled]              = "CancelReplacement"
+	CancelReplacement   admin.Method[replace.Cancellation, admin.None, Canceled]  = "CancelReplacement"
 )
 
 // Replacement has no items in the first step. Key identifies its restore, which continues if the call ends.
@@ -56,15 +56,15 @@ func (h Host) handleReplacements(on *admin.Server) {
 	handleScoped(h, on, ExchangeReplacement, scope, func(ctx context.Context, r Replacement, progress backup.Progress) ([]replace.Item, error) {
 		return s.Exchange(ctx, r.Confirmed, progress)
 	})
-	handle(on, CancelReplacement, func(ctx context.Context, volumeIDs []string) (c Canceled, err error) {
-		for _, r := range h.Restores.Replacing(volumeIDs) {
+	handle(on, CancelReplacement, func(ctx context.Context, req replace.Cancellation) (c Canceled, err error) {
+		for _, r := range h.Restores.Replacing(req.Volumes) {
 			wasRunning, err := h.Restores.Cancel(ctx, r.Key)
 			if err != nil {
 				return c, err
 			}
 			c.WasRunning = c.WasRunning || wasRunning
 		}
-		c.Removed, c.Warnings, err = s.Cancel(ctx, volumeIDs)
+		c.Removed, c.Warnings, err = s.Cancel(ctx, req)
 		return c, err
 	})
 }

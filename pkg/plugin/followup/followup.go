@@ -15,10 +15,12 @@ const maxRoundingBytes = 1 << 20
 
 // Backup has the fields of `tarn backup list --json` that the comparison needs.
 type Backup struct {
-	Volume, UUID string
-	Owner        volume.Owner
-	SizeBytes    int64
+	Volume, CurrentVolume, UUID string
+	Owner                       volume.Owner
+	SizeBytes                   int64
 }
+
+func (b Backup) isOf(c Claim) bool { return b.Volume == c.ID || b.CurrentVolume == c.ID }
 
 // Claim is a bound claim. Its Owner includes the name of its PersistentVolume.
 type Claim struct {
@@ -64,13 +66,13 @@ func sizeOf(claim kubectl.Claim, pv kubectl.Volume) int64 {
 // IsNamed reports whether an argument of the restore selects the claim.
 func (c Claim) IsNamed(argument string, backups []Backup) bool {
 	return slices.Contains([]string{c.Namespace + "/" + c.Claim, c.Volume, c.ID}, argument) ||
-		slices.ContainsFunc(backups, func(b Backup) bool { return b.UUID == argument && b.Volume == c.ID })
+		slices.ContainsFunc(backups, func(b Backup) bool { return b.UUID == argument && b.isOf(c) })
 }
 
 // Lack returns "" if the claim's volume has a backup, and otherwise a sentence that names the claim.
 func (c Claim) Lack(backups []Backup) string {
 	switch name := c.Namespace + "/" + c.Claim; {
-	case slices.ContainsFunc(backups, func(b Backup) bool { return b.Volume == c.ID }):
+	case slices.ContainsFunc(backups, func(b Backup) bool { return b.isOf(c) }):
 		return ""
 	case slices.ContainsFunc(backups, func(b Backup) bool { return b.Owner.HasClaimOf(c.Owner) }):
 		return fmt.Sprintf("claim %s has no backup of its volume %s, but only of an earlier one", name, c.ID)
@@ -81,5 +83,5 @@ func (c Claim) Lack(backups []Backup) string {
 
 // HasGrown reports whether a backup of the claim's volume is smaller than the claim.
 func (c Claim) HasGrown(backups []Backup) bool {
-	return slices.ContainsFunc(backups, func(b Backup) bool { return b.Volume == c.ID && b.SizeBytes < c.SizeBytes })
+	return slices.ContainsFunc(backups, func(b Backup) bool { return b.isOf(c) && b.SizeBytes < c.SizeBytes })
 }
