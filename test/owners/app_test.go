@@ -39,6 +39,8 @@ type app struct {
 	claims          map[string]*claim
 	// program is the plugin's file in bin.
 	program string
+	// hasLostManagers is true once version 0.5.0 has replaced the claims. A tool then cannot know all its labels.
+	hasLostManagers bool
 	// version is that of the chart, and the claims' size in GiB. A label has it too, and another one has it in its name.
 	version int
 }
@@ -118,7 +120,7 @@ func (a *app) deploysAsBefore() {
 	for _, name := range a.names() {
 		got := a.field(name, "{.spec.resources.requests.storage} {.metadata.labels}")
 		isNew := strings.HasPrefix(got, fmt.Sprintf("%dGi ", a.version)) && strings.Contains(got, fmt.Sprintf(`"version":"v%d"`, a.version))
-		if hasOldLabel := strings.Count(got, "only-in-") > 1; name != templatedClaim && (!isNew || hasOldLabel) {
+		if hasOldLabel := strings.Count(got, "only-in-") > 1 && !a.hasLostManagers; name != templatedClaim && (!isNew || hasOldLabel) {
 			a.t.Errorf("claim %s is not that of version %d: %s", name, a.version, got)
 		}
 	}

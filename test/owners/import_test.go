@@ -114,7 +114,7 @@ func interruptImport(t *testing.T, s *site, tool string) {
 // Version 0.5.0 has imported three claims. The present plugin finishes one, repairs a finished one, and returns the third.
 func continueReleasedImports(t *testing.T, s *site, tool string) {
 	a := s.newOldApp(t, tool, map[string]*claim{"open": {class: "old"}, "finished": {class: "old"}, "returned": {class: "old", fields: volSyncSource}})
-	a.program = "kubectl-tarn-0.5.0"
+	a.program, a.hasLostManagers = "kubectl-tarn-0.5.0", true
 	a.plugin(importLine)
 	a.plugin("import finished --finish")
 	a.program = "kubectl-tarn"
