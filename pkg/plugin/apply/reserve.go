@@ -92,7 +92,7 @@ func (p *Plan) createVolume(ctx context.Context, m *manifest, exists bool, out i
 	if other := slices.IndexFunc(reserved, func(pv kubectl.Volume) bool { return pv.Name != m.Metadata.Name }); other >= 0 {
 		return reservedError(reserved[other], name)
 	}
-	request, err := kubectl.Get[kubectl.ClaimRequest](ctx, p.Client, name.Namespace, name.Claim)
+	request, err := kubectl.Get[kubectl.Claim](ctx, p.Client, name.Namespace, name.Claim)
 	if err != nil {
 		return err
 	}
@@ -111,8 +111,8 @@ func (p *Plan) createVolume(ctx context.Context, m *manifest, exists bool, out i
 }
 
 // checkFit follows FindMatchingVolume of Kubernetes, which ignores the class and the selector for a reserved volume.
-func checkFit(claim kubectl.ClaimRequest, pv *manifest) error {
-	request, mode := claim.Spec.Resources.Requests.Storage, cmp.Or(claim.Spec.VolumeMode, "Filesystem")
+func checkFit(claim kubectl.Claim, pv *manifest) error {
+	request, mode := claim.Spec.Resources.Requests["storage"], cmp.Or(claim.Spec.VolumeMode, "Filesystem")
 	requestBytes, requestErr := kubectl.QuantityBytes(request)
 	capacityBytes, capacityErr := kubectl.QuantityBytes(pv.capacity())
 	if err := errors.Join(requestErr, capacityErr); err != nil {

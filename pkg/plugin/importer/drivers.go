@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/plugin/kubectl"
 	"github.com/tarn-csi/tarn/pkg/takeover"
 )
@@ -106,13 +105,11 @@ func (j *job) deleteZFSVolume(ctx context.Context) error {
 	return kubectl.Delete[kubectl.ZFSVolume](ctx, j.Kube, object.Meta, false)
 }
 
-// bytesOf rounds a quantity up, and returns zero for an invalid one. Kubernetes stores 1.1Gi as 1181116006400m.
+// bytesOf returns zero for a missing quantity. The API server accepts no invalid one.
 func bytesOf(quantity string) int64 {
-	if thousandths, isFraction := strings.CutSuffix(quantity, "m"); isFraction {
-		return (bytesOf(thousandths) + 999) / 1000
+	bytes, err := kubectl.QuantityBytes(quantity)
+	if err != nil {
+		return 0
 	}
-	if bytes, ok := input.Size(quantity); ok {
-		return bytes
-	}
-	return 0
+	return bytes
 }

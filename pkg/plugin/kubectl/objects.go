@@ -49,11 +49,11 @@ func (c Conditions) Get(name string) Condition {
 type Claim struct {
 	Meta `json:"metadata"`
 	Spec struct {
-		StorageClassName, VolumeName        string
-		AccessModes                         []string
-		Resources                           struct{ Requests, Limits map[string]string }
-		AttributesClass                     string `json:"volumeAttributesClassName"`
-		DataSource, DataSourceRef, Selector Fields
+		StorageClassName, VolumeName, VolumeMode string
+		AccessModes                              []string
+		Resources                                struct{ Requests, Limits map[string]string }
+		AttributesClass                          string `json:"volumeAttributesClassName"`
+		DataSource, DataSourceRef, Selector      Fields
 	}
 	Status struct {
 		Phase    string

@@ -6,19 +6,6 @@ import (
 	"regexp"
 )
 
-// ClaimRequest is a PersistentVolumeClaim with the fields that decide whether it can bind to a reserved PersistentVolume.
-type ClaimRequest struct {
-	Meta `json:"metadata"`
-	Spec struct {
-		VolumeMode      string
-		AttributesClass string `json:"volumeAttributesClassName"`
-		AccessModes     []string
-		Resources       struct{ Requests struct{ Storage string } }
-	}
-}
-
-func (ClaimRequest) resource() string { return "persistentvolumeclaims" }
-
 var (
 	quantityForm = regexp.MustCompile(`^\+?([0-9.]+(?:[eE][-+]?[0-9]{1,2})?)([a-zA-Z]*)$`)
 	// quantityUnits has the suffixes of k8s.io/apimachinery/pkg/api/resource. The API server stores 1.1Gi as 1181116006400m.
