@@ -32,7 +32,7 @@ func TestTakeoverFromAnotherDriver(t *testing.T) {
 			if out, err := host.Daemon.Command(deadline(t), "adopt", o.dataset, "--protocol", k.protocol()); err == nil {
 				t.Fatalf("the volume was adopted while the other driver exports it: %s", out)
 			}
-			if out := o.follow("adopt-any-dataset"); !strings.Contains(out, "volumeName: pvc-1") || strings.Count(out, "storageClassName: tarn-nfs") != 2 {
+			if out := o.follow("adopt-any-dataset"); !strings.Contains(out, "name: pvc-1") || !strings.Contains(out, "name: data") || strings.Count(out, "storageClassName: tarn-nfs") != 1 {
 				t.Errorf("the manifests are:\n%s", out)
 			}
 

@@ -12,9 +12,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/takeover"
 )
 
-// These are the values of job.idle for a claim that Tarn already serves.
-const imported, finished = "imported", "finished"
-
 // check adds the obstacles that it finds. It returns one that makes further checks pointless.
 func (j *job) check(ctx context.Context) error {
 	if err := j.checkProgress(ctx); err != nil || j.idle != "" {
@@ -29,7 +26,7 @@ func (j *job) check(ctx context.Context) error {
 	if j.Action == Import && (j.journal.IsDone || j.journal.Action == Finish) {
 		// The late step of an overtaken undo can have returned the dataset.
 		if err := j.checkOnHost(ctx, takeover.Locate); err != nil || !j.isAtOldParent() {
-			j.idle = imported
+			j.idle = "imported"
 			return cmp.Or(err, j.checkClaimHasData(), j.checkClassOfClaim())
 		}
 	}
@@ -74,7 +71,7 @@ func (j *job) checkProgress(ctx context.Context) error {
 	case j.theirs.Spec.CSI.Driver == j.Driver && j.Action == Undo:
 		return errors.New("it was not imported, or its import is finished")
 	case j.theirs.Spec.CSI.Driver == j.Driver:
-		j.idle = finished
+		j.idle = "finished"
 	case j.Action == Import:
 		return j.readSource(ctx)
 	default:

@@ -87,7 +87,7 @@ func (im *Importer) Run(ctx context.Context, s Selection) error {
 	}
 	failures := 0
 	for _, j := range jobs {
-		if (j.isReady() || j.isServed()) && !im.IsDryRun {
+		if (j.isReady() || j.isSettled()) && !im.IsDryRun {
 			if err := cmp.Or(j.runAndReport(ctx), ctx.Err()); err != nil {
 				return err
 			}
@@ -102,10 +102,8 @@ func (im *Importer) Run(ctx context.Context, s Selection) error {
 
 func (j *job) isReady() bool { return j.idle == "" && len(j.obstacles) == 0 }
 
-// isServed reports whether the claim already belongs to Tarn, and needs at most a repair.
-func (j *job) isServed() bool {
-	return (j.idle == imported || j.idle == finished) && len(j.obstacles) == 0
-}
+// isSettled reports whether the claim already has the right driver, and needs at most a repair.
+func (j *job) isSettled() bool { return j.idle != "" && len(j.obstacles) == 0 }
 
 // addObstacles ignores nil errors.
 func (j *job) addObstacles(errs ...error) {
@@ -146,7 +144,7 @@ func (j *job) run(ctx context.Context) error {
 		Undo:   {j.begin, j.onHost(takeover.Return), j.resizeZFSVolume, j.reserve, j.deleteClaim, j.createClaim, j.endUndo},
 		Finish: {j.repairClaim, j.beginFinish, j.onHost(takeover.Finish), j.deleteZFSVolume, j.endFinish},
 	}[j.Action]
-	if j.isServed() {
+	if j.isSettled() {
 		steps = []func(context.Context) error{j.repairClaim}
 	}
 	for _, step := range steps {

@@ -54,11 +54,15 @@ func forTools(entries []kubectl.Fields) (result []kubectl.Fields) {
 	return result
 }
 
-// isExposedToFlux reports whether Flux would take volumeName over, fail to remove it, and with force delete the claim.
+const fluxManager = "kustomize-controller"
+
+// isExposedToFlux reports whether Flux has volumeName, or would take it over. If git lacks the field, Flux then fails to
+// remove it, and with force deletes the claim.
 func isExposedToFlux(c *kubectl.Claim) bool {
 	return slices.ContainsFunc(c.ManagedFields, func(entry kubectl.Fields) bool {
 		spec, _ := specOf(entry)
-		return spec["f:volumeName"] != nil && strings.HasPrefix(fmt.Sprint(entry["manager"]), "kubectl")
+		manager := fmt.Sprint(entry["manager"])
+		return spec["f:volumeName"] != nil && (strings.HasPrefix(manager, "kubectl") || manager == fluxManager)
 	})
 }
 
@@ -71,6 +75,6 @@ func (j *job) repairClaim(ctx context.Context) error {
 	if _, err := kubectl.Patch[kubectl.Claim](ctx, j.Kube, claim.Meta, kubectl.Fields{"managedFields": forTools(claim.ManagedFields)}, nil); err != nil {
 		return err
 	}
-	j.addNotes("repaired its field managers, so that Flux and Helm can change it")
+	j.addNotes("repaired its field managers, so that Flux and Helm can change it: if its manifest has a dataSource, dataSourceRef or selector that the claim lacks, remove those")
 	return nil
 }

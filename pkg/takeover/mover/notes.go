@@ -17,6 +17,7 @@ func (c *call) noteChanges(parent zfs.Dataset, sizeBytes int64) {
 	c.noteProperties(planProperties(c.dataset, parent, c.Source.VolumeName()))
 	if !c.isDisk() {
 		c.noteQuota(sizeBytes)
+		c.noteACLs()
 	}
 	switch root := c.dataset.EncryptionRoot(); {
 	case root == c.dataset.Name:
@@ -46,6 +47,14 @@ func (c *call) noteProperties(plan propertyPlan) {
 	}
 	if len(changed) > 0 {
 		c.note("these properties change: %s", strings.Join(changed, ", "))
+	}
+}
+
+// noteACLs covers the claims with a dataSource, because those get the ZFS properties of their class.
+func (c *call) noteACLs() {
+	acltype, _ := c.dataset.Stored("acltype")
+	if hasACLs := strings.HasPrefix(acltype, "posix"); hasACLs && !strings.HasPrefix(c.Parameters["zfs.acltype"], "posix") {
+		c.note("its ACLs do not apply in a claim that is copied from it or its VolumeSnapshots, unless that claim's class has `zfs.acltype: posix`")
 	}
 }
 

@@ -31,7 +31,9 @@ func TestAnUndoNamesTheSettingsThatItTakesBack(t *testing.T) {
 func TestACloneKeepsTheImportedACLs(t *testing.T) {
 	h := newHost(t, volume.NFS)
 	h.set(oldParent, "acltype=posix")
-	h.importClaim()
+	if notes := h.importClaim(); !strings.Contains(notes, "its ACLs do not apply") {
+		t.Error(notes)
+	}
 	c, err := h.Provisioner().CloneScheduled(t.Context(), provision.CloneRequest{Volume: volumeID, Snapshot: record.ImportSnapshot, As: "shop/before"})
 	h.must(err)
 	if value, _ := h.get(rig.Parent + "/" + c.Volume.Name).Value("acltype"); value != "posix" {
