@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"path"
 	"regexp"
 	"testing"
@@ -108,21 +109,30 @@ func TestGrowChangesOnlyRestoredVolumes(t *testing.T) {
 }
 
 func TestDiscardRefusesACopyThatHasDisplacedAClaimsOwnData(t *testing.T) {
-	for _, kept := range [][]string{{"keepDeleted", "7d"}, {"backup", "offsite"}} {
+	for _, kept := range [][]string{nil, {"keepDeleted", "7d"}, {"backup", "offsite"}} {
 		s, a, _ := hostsWithBackups(t, true, "data")
 		own := a.create("own", "trial", kept...)
 		s.prints("backup run")
-		rig.Must(t, a.Delete(t.Context(), own))
+		if isRetained := kept == nil; !isRetained {
+			rig.Must(t, a.Delete(t.Context(), own))
+		}
 		id := s.restoreTrial("--as trial")
-		s.prints(discardTrial + " --dry-run")
+		line := "backup discard --yes " + id
+		s.prints(line + " --dry-run")
 		a.MustPublish(rig.To(volume.Volume{ID: id}, rig.NodeA))
 		rig.Must(t, a.Unpublish(t.Context(), id, rig.NodeA))
-		s.fails(discardTrial, "has taken the place of a/own")
+		s.fails(line, "has taken the place of a/own")
+		a.repository.Outage = errors.New("no route")
+		s.fails(line, "has taken the place|has had a volume of its own")
 	}
 }
 
 func TestATrialsNameCanBeUsedAgain(t *testing.T) {
 	s, a, _ := hostsWithBackups(t, true, "data")
+	clone := regexp.MustCompile(`volumeHandle: (\S+)`).FindStringSubmatch(s.prints("clone shop/web " + a.scheduledSnapshot("one") + " --as trial"))[1]
+	s.prints("protect shop/trial --backup offsite")
+	s.prints("backup run shop/trial")
+	rig.Must(t, a.Delete(t.Context(), clone))
 	for range 2 {
 		id := s.restoreTrial("--as trial")
 		a.MustPublish(rig.To(volume.Volume{ID: id}, rig.NodeA))

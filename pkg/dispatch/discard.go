@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
@@ -20,7 +21,11 @@ import (
 // ErrNoCopy means that all pools that could have the volume were read, and none has it.
 var ErrNoCopy = errors.New("the volume does not exist")
 
-var copyID = regexp.MustCompile(`^[^/]+/` + catalog.CopyPrefix + `[0-9a-f]{16}$`)
+// These match the IDs that `backup restore --as` and `clone` give.
+var (
+	copyID  = regexp.MustCompile(`^[^/]+/` + catalog.CopyPrefix + `[0-9a-f]{16}$`)
+	cloneID = regexp.MustCompile(`^[^/]+/clone-[0-9a-f]{24}$`)
+)
 
 // DiscardPlan is a trial copy whose original exists.
 type DiscardPlan struct {
@@ -39,11 +44,12 @@ func (b Backups) PlanDiscard(ctx context.Context, scope backup.Scope, name strin
 	if err != nil {
 		return none, explainOldHost(err, id)
 	}
-	original, err := b.Fleet.readIndex(ctx, b.Fleet.Pools...).originalOf(c)
+	live := b.Fleet.readIndex(ctx, b.Fleet.Pools...)
+	original, err := live.originalOf(c)
 	if err != nil {
 		return none, err
 	}
-	if err := b.checkDisplacesNoData(ctx, scope, c); err != nil {
+	if err := b.checkDisplacesNoData(ctx, scope, c, live); err != nil {
 		return none, err
 	}
 	if original.UUID != c.Original {
@@ -54,12 +60,17 @@ func (b Backups) PlanDiscard(ctx context.Context, scope backup.Scope, name strin
 
 // checkDisplacesNoData refuses a used copy whose claim has had a volume of its own. The copy has replaced that volume, so
 // the next claim with that name would get the discarded data in its place.
-func (b Backups) checkDisplacesNoData(ctx context.Context, scope backup.Scope, c discard.Copy) error {
+func (b Backups) checkDisplacesNoData(ctx context.Context, scope backup.Scope, c discard.Copy, live index) error {
 	if !c.IsChosen {
 		return nil
 	}
 	var earlier []string
-	for _, e := range (Trash{b.Fleet}).List(ctx).Entries { // a host that does not answer must not block each removal
+	for _, v := range live.volumes {
+		if v.Owner.HasClaimOf(c.Owner) {
+			earlier = append(earlier, v.ID)
+		}
+	}
+	for _, e := range (Trash{b.Fleet}).List(ctx).Entries {
 		if e.Owner.HasClaimOf(c.Owner) {
 			earlier = append(earlier, e.ID)
 		}
@@ -71,9 +82,12 @@ func (b Backups) checkDisplacesNoData(ctx context.Context, scope backup.Scope, c
 			earlier = append(earlier, row.Volume)
 		}
 	}
-	if at := slices.IndexFunc(earlier, func(id string) bool { return !copyID.MatchString(id) }); at >= 0 {
+	if at := slices.IndexFunc(earlier, func(id string) bool { return !copyID.MatchString(id) && !cloneID.MatchString(id) }); at >= 0 {
 		return fault.New(fault.Precondition, "volume %s is not a trial copy, because it has taken the place of %s as the data of claim %s: "+
 			"to go back, delete the claim, and choose that volume for the next one", c.Volume, earlier[at], c.Owner)
+	}
+	if len(list.Failures) > 0 {
+		return fault.New(fault.Unavailable, "cannot check whether claim %s has had a volume of its own: %s", c.Owner, strings.Join(list.Failures, "; "))
 	}
 	return err
 }

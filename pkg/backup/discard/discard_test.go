@@ -19,6 +19,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakebackup"
@@ -208,8 +209,8 @@ func TestARestoredCopyKeepsItsOriginal(t *testing.T) {
 	h.must(h.service.Backups.BackUp(t.Context(), backup.Scope{}, ignoreProgress))
 	rig.Must(t, h.Delete(t.Context(), h.id))
 	h.must(h.service.Backups.Restore(t.Context(), backup.RestoreRequest{Scope: backup.Scope{Selection: catalog.Selection{Names: []string{"shop/trial"}}}}, ignoreProgress))
-	if got := h.mustPlan().Original; got != original {
-		t.Errorf("the original is %s, want %s", got, original)
+	if got := h.mustPlan(); got.Original != original || !got.IsKept() {
+		t.Errorf("got %+v, want the original %s and the trash", got, original)
 	}
 }
 
@@ -220,4 +221,18 @@ func TestAKeptCopyIsEvictedLikeAnyDeletedVolume(t *testing.T) {
 	if kept := h.Pools().Find("tank").Index.ListTombstones(); len(kept) != 1 || kept[0].IsGuarded() {
 		t.Errorf("the trash has %v", kept)
 	}
+}
+
+func TestAPoolBelowItsHeadroomRefusesToKeepACopy(t *testing.T) {
+	h := newHost(t, volume.NFS)
+	h.write(h.dataset, "work")
+	confirmed := h.mustPlan()
+	parent, err := h.Pool.Get(t.Context(), rig.Parent)
+	rig.Must(t, err)
+	total := parent.Bytes("used") + parent.Bytes("available")
+	h.Fill(rig.Sized(rig.Request("neighbour", volume.NFS), total, 0), parent.Bytes("available")-trash.Headroom(total)/2)
+	_, err = h.plan()
+	rig.WantKind(t, err, fault.Exhausted, "could not keep")
+	_, err = h.discard(confirmed)
+	rig.WantKind(t, err, fault.Exhausted, "could not keep")
 }

@@ -94,7 +94,7 @@ func (s Service) Plan(ctx context.Context, req Request) (none Copy, _ error) {
 		return c, nil
 	}
 	return c, s.Volumes.Pools().Read("discard", id.Pool).Do(ctx, func(ctx context.Context) error {
-		return s.Volumes.Trash().CheckCanKeep(ctx, s.Volumes.Pools().Find(id.Pool))
+		return s.Volumes.Trash().CheckCanKeepCopy(ctx, s.Volumes.Pools().Find(id.Pool), v)
 	})
 }
 
@@ -131,7 +131,10 @@ func (s Service) describe(ctx context.Context, v *record.Volume) (Copy, error) {
 		return c, nil
 	}
 	bytes, isKnown, err := s.Backups.WrittenBytes(ctx, v)
-	if !isKnown {
+	switch isRestoredAgain := c.Original != restored.Predecessors[0]; {
+	case isRestoredAgain:
+		c.Doubt = "it has been restored from its own backup, which can have earlier writes"
+	case !isKnown:
 		c.Doubt = "the pool has no record of its state after the restore"
 	}
 	c.WrittenBytes, c.HasDependents = bytes, s.Volumes.Pools().Find(v.ID.Pool).Index.HasDependents(v.IndexKey())

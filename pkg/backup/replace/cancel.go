@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -22,6 +23,9 @@ type Cancellation struct {
 func (s Service) Cancel(ctx context.Context, c Cancellation) (removed, warnings []string, failures error) {
 	listings := map[string][]*record.Volume{}
 	for _, volumeID := range c.Volumes {
+		if slices.Contains(removed, volumeID) {
+			continue
+		}
 		p, named, err := s.load(ctx, volumeID)
 		if err != nil {
 			return removed, warnings, err

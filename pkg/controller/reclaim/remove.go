@@ -41,6 +41,9 @@ func (rc *Reclaimer) Remove(ctx context.Context, volumeID string, removal Remova
 			return rc.destroyer.DestroyOrHide(ctx, p, r)
 		}
 		if removal.IsKept {
+			if err := rc.bin.CheckCanKeepCopy(ctx, p, r); err != nil {
+				return err
+			}
 			if err := rc.bin.PrepareToKeep(ctx, p); err != nil {
 				return err
 			}

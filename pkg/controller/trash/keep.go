@@ -14,8 +14,20 @@ import (
 // CheckCanKeep returns fault.Exhausted for a pool below its floor, which would evict a kept volume at once. If a quota is
 // the cause, ZFS would not even rename the volume.
 func (b *Bin) CheckCanKeep(ctx context.Context, p *pool.Pool) error {
+	return b.checkFree(ctx, p, space.floor)
+}
+
+// CheckCanKeepCopy is like CheckCanKeep for KeepCopy. A pool below its headroom evicts a volume without rebind at once.
+func (b *Bin) CheckCanKeepCopy(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	if r.MayRebind() {
+		return b.CheckCanKeep(ctx, p)
+	}
+	return b.checkFree(ctx, p, space.headroom)
+}
+
+func (b *Bin) checkFree(ctx context.Context, p *pool.Pool, limit func(space) int64) error {
 	room, err := b.readSpace(ctx, p)
-	if needed := room.floor() + metadataBytes; err == nil && room.available < needed {
+	if needed := limit(room) + metadataBytes; err == nil && room.available < needed {
 		return fault.New(fault.Exhausted, "pool %s has only %s free, so its trash could not keep the present data: free up %s or more, or raise the quota",
 			p.Name, volume.Size(max(0, room.available)).Rounded(), volume.Size(needed-room.available).Rounded())
 	}
