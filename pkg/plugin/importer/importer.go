@@ -81,6 +81,9 @@ func (im *Importer) Run(ctx context.Context, s Selection) error {
 		if j.isReady() {
 			j.addObstacles(j.check(ctx))
 		}
+		if j.isSettled() && im.IsDryRun {
+			j.addObstacles(j.repairClaim(ctx))
+		}
 	}
 	if err := cmp.Or(ctx.Err(), printPlan(im.Out, jobs)); err != nil {
 		return err

@@ -29,24 +29,32 @@ func wasCreatedByTarn(c *kubectl.Claim) bool {
 	})
 }
 
-// isCreator reports whether an entry only stems from the creation of a claim by the plugin. Version 0.5.0 has used
-// kubectl's default manager. Nothing applies a manifest under these names.
+// isCreator reports whether an entry stems from the creation of a claim with Tarn's text. Version 0.5.0 has used kubectl's
+// default manager, and its manual applied the printed claims. An apply on the client does not read its entry.
 func isCreator(entry kubectl.Fields) bool {
-	return entry["manager"] == kubectl.FieldManager || entry["manager"] == "kubectl-create"
+	spec, _ := specOf(entry)
+	hasAppliedTarnsClaim := entry["manager"] == "kubectl-client-side-apply" && spec["f:volumeName"] != nil
+	return entry["manager"] == kubectl.FieldManager || entry["manager"] == "kubectl-create" || hasAppliedTarnsClaim
 }
 
-// forTools returns managedFields without the claim's creator, and without a manager for volumeName, so that no program
-// tries to remove that field.
+// mutableFields lists the fields of a bound claim's spec that can change.
+var mutableFields = []string{"f:resources", "f:volumeAttributesClassName"}
+
+// forTools returns managedFields without the claim's creator, and without a manager for any immutable field, so that no
+// program tries to remove one.
 func forTools(entries []kubectl.Fields) (result []kubectl.Fields) {
 	for _, entry := range entries {
+		if isCreator(entry) {
+			continue
+		}
 		spec, all := specOf(entry)
 		entry, all, spec = maps.Clone(entry), maps.Clone(all), maps.Clone(spec)
-		delete(spec, "f:volumeName")
+		maps.DeleteFunc(spec, func(name string, _ any) bool { return !slices.Contains(mutableFields, name) })
 		delete(all, "f:spec")
 		if len(spec) > 0 {
 			all["f:spec"] = spec
 		}
-		if len(all) > 0 && !isCreator(entry) {
+		if len(all) > 0 {
 			entry["fieldsV1"] = all
 			result = append(result, entry)
 		}
@@ -71,6 +79,10 @@ func (j *job) repairClaim(ctx context.Context) error {
 	claim, err := kubectl.Get[kubectl.Claim](ctx, j.Kube, j.name().Namespace, j.name().Claim, kubectl.WithManagers)
 	if claim == nil || !isExposedToFlux(claim) {
 		return err
+	}
+	if j.IsDryRun {
+		j.addNotes("Flux would reject it, and with force delete it: repeat the command without --dry-run to repair its field managers")
+		return nil
 	}
 	if _, err := kubectl.Patch[kubectl.Claim](ctx, j.Kube, claim.Meta, kubectl.Fields{"managedFields": forTools(claim.ManagedFields)}, nil); err != nil {
 		return err

@@ -115,3 +115,21 @@ func TestQuotaIsCheckedAgainBeforeTheFirstChange(t *testing.T) {
 type writerFunc func()
 
 func (f writerFunc) Write(p []byte) (int, error) { f(); return len(p), nil }
+
+func TestRepairFreesAllImmutableFields(t *testing.T) {
+	const spec = "fieldsV1: {'f:spec': {'f:volumeName': {}, 'f:storageClassName': {}, 'f:resources': {}}}"
+	for manager, want := range map[string]string{
+		"kubectl-create": "", "kubectl-client-side-apply": "",
+		fluxManager: " map[fieldsV1:map[f:spec:map[f:resources:map[]]] manager:" + fluxManager + "]",
+	} {
+		inWorld(t, manager, func(w *world) {
+			w.complete(Import)
+			w.put(claimKey, "metadata: {managedFields: [{manager: binder, fieldsV1: {'f:status': {}}}, {manager: "+manager+", "+spec+"}]}")
+			if out := w.run(Import, dryRun); !strings.Contains(out, "Flux would reject it") {
+				w.t.Error(out)
+			}
+			w.wantOutput(Import, "repaired")
+			w.want(claimKey, "metadata managedFields", "[map[fieldsV1:map[f:status:map[]] manager:binder]"+want+"]")
+		})
+	}
+}
