@@ -70,8 +70,10 @@ func (d *replaceDialog) checkFlags(s *backupSession) error {
 		return errors.New("--from needs --replace or --undo: for any other restore, name the UUID in place of the claim")
 	case !d.isOn():
 		return nil
+	case i >= 0 && d.undoes:
+		return fmt.Errorf("cannot combine --%s with --undo: omit it", refused[i])
 	case i >= 0:
-		return fmt.Errorf("cannot combine --%s with --replace or --undo: omit it", refused[i])
+		return fmt.Errorf("cannot combine --%s with --replace: omit it", refused[i])
 	case !s.hasSelection():
 		return errors.New("nothing is selected: name the claims, or pass --namespace")
 	case f.Changed("from") && !volume.ValidUUID(input.Word(d.from)):

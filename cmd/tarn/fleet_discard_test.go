@@ -141,3 +141,12 @@ func TestATrialsNameCanBeUsedAgain(t *testing.T) {
 		s.prints(discardTrial)
 	}
 }
+
+func TestAReplacedCopyStillCountsAsAnOriginal(t *testing.T) {
+	s, _, _ := hostsWithBackups(t, true, "data")
+	s.restoreTrial("--as real")
+	s.prints("backup run shop/real")
+	s.prints("backup restore shop/real --as trial")
+	s.prints("backup restore shop/real --replace --yes")
+	s.prints(discardTrial, "to the trash")
+}

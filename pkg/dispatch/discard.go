@@ -117,7 +117,7 @@ func (x index) originalOf(c discard.Copy) (none hostapi.Names, _ error) {
 		return none, fmt.Errorf("cannot find the original of volume %s: %w", c.Volume, x.unread)
 	case at < 0:
 		return none, fault.New(fault.Precondition, "volume %s may have the only data of its original %s, which is in no pool of these hosts: "+
-			"see `tarn trash list`, or run the command in a router if another host has it", c.Volume, volume.Printable(c.Original))
+			"see `tarn trash list`, or run the command in a router if another host has it; to remove the copy all the same, set its PersistentVolume's policy to Delete, and delete its claim", c.Volume, volume.Printable(c.Original))
 	case x.volumes[at].Owner.HasClaimOf(c.Owner):
 		return none, fault.New(fault.Precondition, "volume %s is not a trial copy, because it has the claim of its original, %s", c.Volume, c.Owner)
 	}

@@ -150,3 +150,15 @@ func TestAFullPoolDestroysAWrittenCopyOnlyByItsOwnID(t *testing.T) {
 	rig.Must(t, err)
 	h.WantDatasets("a")
 }
+
+func TestTheUndoOfANamespaceSkipsAClaimThatHasGoneBack(t *testing.T) {
+	h := newHost(t)
+	a := h.damaged("a", volume.NFS)
+	h.mustRun(replacing(a))
+	h.mustRun(undoing(a))
+	h.use(a)
+	h.mustRun(Request{Volumes: []string{a}, Undo: true, SkipsLacking: true})
+	h.wantTexts("bad", a)
+	h.mustRun(undoing(a))
+	h.wantTexts("good", a)
+}

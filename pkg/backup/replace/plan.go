@@ -54,7 +54,7 @@ type Request struct {
 func (r Request) Flags() []string {
 	flags := []string{"--replace"}
 	if r.Undo {
-		flags = []string{"--undo"}
+		flags = []string{undoFlag}
 	}
 	for _, flag := range [][2]string{{"from", r.From}, {"at", r.TypedAt}, {"target", input.Word(r.Target)}, {"installation", r.Installation}, {"to-kms", r.KMS}} {
 		if flag[1] != "" {
@@ -70,7 +70,7 @@ func (r Request) Flags() []string {
 	return flags
 }
 
-const incompleteFlag = "--incomplete"
+const undoFlag, incompleteFlag = "--undo", "--incomplete"
 
 // selection is the text by which a repeated command recognizes its work.
 func (r Request) selection() string { return strings.Join(r.Flags(), " ") }
@@ -206,7 +206,10 @@ func (s Service) planOne(ctx context.Context, req Request, volumeID string, agre
 		j.describe(live, req.Undo)
 		return j, nil
 	}
-	if req.Undo {
+	hasGoneBack := live.Substitute().ID == live.ID.Component && strings.HasPrefix(live.Substitute().Selection, undoFlag)
+	if isOneOfMany := req.SkipsLacking && req.From == ""; req.Undo && hasGoneBack && isOneOfMany {
+		err = fmt.Errorf("%w, because it has already gone back: to reverse that, name the claim", errLacking)
+	} else if req.Undo {
 		err = j.planUndo(p, req.From)
 	} else if err = s.findCopy(ctx, p, j, req, listings); err == nil && j.incoming == nil {
 		err = s.chooseBackup(ctx, j, req, agreed, progress)
