@@ -70,7 +70,7 @@ func (b Backups) checkDisplacesNoData(ctx context.Context, scope backup.Scope, c
 			earlier = append(earlier, v.ID)
 		}
 	}
-	for _, e := range (Trash{b.Fleet}).List(ctx).Entries {
+	for _, e := range Trash(b).List(ctx).Entries {
 		if e.Owner.HasClaimOf(c.Owner) {
 			earlier = append(earlier, e.ID)
 		}
