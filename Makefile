@@ -308,7 +308,7 @@ k8s-manifests: build ## [5 min] Apply every overlay and the chart to a real API 
 	hack/k8s/run manifests
 
 .PHONY: owners
-owners: build plugin bin/kubectl-tarn-0.5.0 ## [13 min] Deploy claims with kubectl, Flux and Helm around imports and restores, without a VM (SCENARIOS=Import selects)
+owners: build plugin bin/kubectl-tarn-0.5.0 ## [20 min] Deploy claims with kubectl, Flux and Helm around imports and restores, without a VM (SCENARIOS=Import selects)
 	kubernetes=$$(hack/k8s/binaries); tools=$$(hack/owner-tools); TARN_KUBERNETES=$$kubernetes TARN_OWNER_TOOLS=$$tools \
 		CGO_ENABLED=0 $(GO) test -tags owners -count 1 -v -timeout 1h -run '^TestOwners$$/($(SCENARIOS))' ./test/owners
 

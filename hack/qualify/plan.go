@@ -108,7 +108,7 @@ var pieces = []piece{
 	cluster("k8s-import", 43).only("Moves").in("cmd/kubectl-tarn").byHand().alone(),
 	cluster("k8s-import", unmeasured).only("Kills").in("cmd/kubectl-tarn").byHand().alone(),
 	cluster("k8s-nvme", 21),
-	whole("owners", 13, "owners", "TestOwners", "Import Interruption UndoWithoutEdits Upgrade Replace Restore Adoption ForceAfterUndo Quota Discard").
+	whole("owners", 21, "owners", "TestOwners", "Import Interruption UndoWithoutEdits Upgrade Replace Restore Adoption ForceAfterUndo Quota Discard").
 		in("test/owners test/flux").needing("k8s-programs"),
 
 	long("volumes", 8, "test/e2e", "BackupOfAllVolumes EncryptedSnapshotsAndClones EncryptedVolumesWithAMisbehavingKMS RollbackOfRekeyedVolumesWithoutDaemon "+
