@@ -6,12 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
-	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/dispatch"
 	"github.com/tarn-csi/tarn/pkg/help"
@@ -80,8 +78,10 @@ func (d *discardDialog) run(ctx context.Context, name string) error {
 	if d.dryRun {
 		return d.print(discardOutput{"planned", &plan, plan.Digest()})
 	}
-	if err := d.ask(ctx); err != nil {
-		return err
+	if !d.yes {
+		if err := confirmChange(ctx, "Discard the volume? Type yes: ", "removal"); err != nil {
+			return err
+		}
 	}
 	if err := d.discard(ctx, plan.Volume, plan.Digest()); err != nil {
 		return err
@@ -105,20 +105,6 @@ func explainDiscard(p dispatch.DiscardPlan) []string {
 		lines = append(lines, "Its VolumeSnapshots and clones stay valid, and keep their space.")
 	}
 	return lines
-}
-
-func (d *discardDialog) ask(ctx context.Context) error {
-	switch {
-	case d.yes:
-		return nil
-	case !isTerminal(os.Stdin):
-		return errors.New("nothing changed: stdin is not a terminal: use --yes to skip confirmation, or `kubectl exec -it`")
-	}
-	d.command.PrintErr("Discard the volume? Type yes: ")
-	if !input.ReadsYes(ctx, os.Stdin) {
-		return errors.New("nothing changed: the removal was not confirmed")
-	}
-	return nil
 }
 
 func (d *discardDialog) discard(ctx context.Context, id, digest string) error {

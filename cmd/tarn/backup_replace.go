@@ -113,8 +113,10 @@ func (d *replaceDialog) run(s *backupSession, req backup.RestoreRequest, cancels
 	if req.DryRun || !slices.ContainsFunc(items, replace.Item.IsPending) {
 		return printAs(s.out, replaceOutput{replace.Digest(items), items}, func(io.Writer, replaceOutput) error { return nil })
 	}
-	if err := d.ask(ctx); err != nil {
-		return err
+	if !d.yes {
+		if err := confirmChange(ctx, help.ReplacementQuestion, "replacement"); err != nil {
+			return err
+		}
 	}
 	err = r.Restore(ctx, items, line.show)
 	line.replace("")
@@ -140,20 +142,6 @@ func (d *replaceDialog) runStep(s *backupSession, r *dispatch.Replacement, items
 		return err
 	}
 	return d.printReplaced(s, items)
-}
-
-func (d *replaceDialog) ask(ctx context.Context) error {
-	switch {
-	case d.yes:
-		return nil
-	case !isTerminal(os.Stdin):
-		return errors.New("nothing changed: stdin is not a terminal: use --yes to skip confirmation, or `kubectl exec -it`")
-	}
-	fmt.Fprint(os.Stderr, help.ReplacementQuestion)
-	if !input.ReadsYes(ctx, os.Stdin) {
-		return errors.New("nothing changed: the replacement was not confirmed")
-	}
-	return nil
 }
 
 func awaitExchange(c *cobra.Command, r *dispatch.Replacement, confirmed []replace.Item) ([]replace.Item, error) {

@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -165,12 +163,5 @@ func explainRollback(w io.Writer, p rollback.Plan, now time.Time) error {
 
 // askOnTerminal fails unless the user confirms the rollback.
 func askOnTerminal(ctx context.Context) error {
-	if !isTerminal(os.Stdin) {
-		return errors.New("nothing changed: stdin is not a terminal: use --yes to skip confirmation, or `kubectl exec -it`")
-	}
-	fmt.Fprint(os.Stderr, "This cannot be undone. Roll back? Type yes: ")
-	if !input.ReadsYes(ctx, os.Stdin) {
-		return errors.New("nothing changed: the rollback was not confirmed")
-	}
-	return nil
+	return confirmChange(ctx, "This cannot be undone. Roll back? Type yes: ", "rollback")
 }

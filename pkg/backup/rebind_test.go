@@ -351,3 +351,15 @@ func TestAnOrderGetsNoOlderBackupThanItNames(t *testing.T) {
 	rig.WantKind(t, err, fault.Exhausted, "of another host")
 	h.WantDatasets()
 }
+
+func TestTheListHasTheIDFromARebind(t *testing.T) {
+	h := newHost(t)
+	c := h.backUpClaim(nfs)
+	wantEqual(t, "the ID before the rebind", h.list().ok().Backups[0].CurrentVolume, "")
+	h.DeleteAll("pvc-1")
+	c.Bind(claim("pvc-2", nfs), "from the trash")
+	_, err := h.backups.listVolumes(t.Context())
+	rig.Must(t, err)
+	rig.Must(t, h.backups.recordOnce(t.Context(), h.backups.targets[0]))
+	wantEqual(t, "the ID after the rebind", h.list().ok().Backups[0].CurrentVolume, "tank/pvc-2")
+}

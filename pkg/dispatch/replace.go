@@ -118,7 +118,7 @@ func (r *Replacement) Plan(ctx context.Context, progress backup.Progress) ([]rep
 	return items, errors.Join(errs...)
 }
 
-// warnOfLags finds the backups that may not fit the others of their namespace, as those of a database and of its log must.
+// warnOfLags finds the backups that are older than another in their namespace. A database and its log must be from the same time.
 func warnOfLags(items []replace.Item) {
 	for i, it := range items {
 		var lag time.Duration

@@ -49,7 +49,7 @@ func (s Service) chooseBackup(ctx context.Context, j *job, req Request, agreed *
 		ask.Names = []string{j.live.UUID}
 		if own, ownErr := s.chooseAsAsked(ctx, j, req, ask, progress); ownErr == nil {
 			choice, err = own, nil
-			choice.Warnings = append(choice.Warnings, "the claim has had other volumes, or this volume other claims: see `tarn backup list`")
+			choice.Warnings = append(choice.Warnings, "this is a backup of the claim's present volume; for any backups of its earlier volumes, see `tarn backup list`")
 		}
 	}
 	if err != nil {

@@ -162,3 +162,18 @@ func TestTheUndoOfANamespaceSkipsAClaimThatHasGoneBack(t *testing.T) {
 	h.mustRun(undoing(a))
 	h.wantTexts("good", a)
 }
+
+func TestPlaintextNamesTheLossOfAnAdministratorsKey(t *testing.T) {
+	h := newHost(t)
+	id := h.damaged("a", volume.NFS)
+	rig.Must(t, h.Pool.Encrypt(rig.Parent+"/a"))
+	h.wantRefusal(replacing(id), "--plaintext")
+	req := Request{Volumes: []string{id}, Plaintext: true}
+	for _, state := range []State{Planned, Ready} {
+		if it := h.mustPrepare(req).Items[0]; it.State != state || !slices.Contains(it.Warnings, losesEncryption) {
+			t.Errorf("got %+v", it)
+		}
+	}
+	h.mustRun(req)
+	h.wantTexts("good", id)
+}

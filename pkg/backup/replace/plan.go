@@ -208,7 +208,7 @@ func (s Service) planOne(ctx context.Context, req Request, volumeID string, agre
 	}
 	hasGoneBack := live.Substitute().ID == live.ID.Component && strings.HasPrefix(live.Substitute().Selection, undoFlag)
 	if isOneOfMany := req.SkipsLacking && req.From == ""; req.Undo && hasGoneBack && isOneOfMany {
-		err = fmt.Errorf("%w, because it has already gone back: to reverse that, name the claim", errLacking)
+		err = fmt.Errorf("%w, because its replacement is already undone: to redo that, name the claim", errLacking)
 	} else if req.Undo {
 		err = j.planUndo(p, req.From)
 	} else if err = s.findCopy(ctx, p, j, req, listings); err == nil && j.incoming == nil {
@@ -294,8 +294,10 @@ func (s Service) findCopy(ctx context.Context, p *pool.Pool, j *job, req Request
 	})
 	isRepetition := mark.Selection == req.selection() || hasIncompleteCopy && mark.Selection+" "+incompleteFlag == req.selection()
 	switch {
-	case len(copies) > 1 || mark.For != j.live.UUID:
-		return fault.New(fault.Precondition, "the copy %s is waiting for another volume with this ID, or is one of several: add --cancel first", copies[0].ID)
+	case len(copies) > 1:
+		return fault.New(fault.Precondition, "%d copies are waiting to replace it: add --cancel first", len(copies))
+	case mark.For != j.live.UUID:
+		return fault.New(fault.Precondition, "the copy %s was made for an earlier volume with this ID: add --cancel first", copies[0].ID)
 	case isNamed:
 	case !isRepetition:
 		return fault.New(fault.Precondition, "the copy %s is waiting from an earlier command with %s: repeat that one, or add --cancel first", copies[0].ID, volume.Printable(mark.Selection))

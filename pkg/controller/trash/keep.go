@@ -51,7 +51,7 @@ func (b *Bin) Keep(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	return b.keep(ctx, p, r, true)
 }
 
-// KeepCopy is like Keep for a copy that a user has given up. It has no more guard against an eviction than its class gives it.
+// KeepCopy is like Keep for a copy that a user has given up. A full pool evicts it like any deleted volume of its class.
 func (b *Bin) KeepCopy(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	return b.keep(ctx, p, r, false)
 }

@@ -66,7 +66,7 @@ func (p *Plan) createPair(ctx context.Context, o pair, out io.Writer) error {
 		o.volume.Metadata.Annotations = origin
 	}
 	if awaitsVolume {
-		return p.createVolume(ctx, o.volume, pv != nil, out)
+		return p.createVolume(ctx, o.volume, claim, pv != nil, out)
 	}
 	if err := p.createObject(ctx, o.volume, pv != nil, out); err != nil || p.OnlyVolumes {
 		return err

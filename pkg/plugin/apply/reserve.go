@@ -83,7 +83,7 @@ func (p *Plan) checkReservations(ctx context.Context, w Wish) error {
 }
 
 // createVolume creates a PersistentVolume for a claim that is absent or has no volume yet.
-func (p *Plan) createVolume(ctx context.Context, m *manifest, exists bool, out io.Writer) error {
+func (p *Plan) createVolume(ctx context.Context, m *manifest, claim *kubectl.Claim, exists bool, out io.Writer) error {
 	name := m.reservedFor()
 	reserved, err := p.reservations(ctx, name)
 	if err != nil {
@@ -92,19 +92,15 @@ func (p *Plan) createVolume(ctx context.Context, m *manifest, exists bool, out i
 	if other := slices.IndexFunc(reserved, func(pv kubectl.Volume) bool { return pv.Name != m.Metadata.Name }); other >= 0 {
 		return reservedError(reserved[other], name)
 	}
-	request, err := kubectl.Get[kubectl.Claim](ctx, p.Client, name.Namespace, name.Claim)
-	if err != nil {
-		return err
-	}
-	if request != nil {
-		if err := checkFit(*request, m); err != nil {
+	if claim != nil {
+		if err := checkFit(*claim, m); err != nil {
 			return fmt.Errorf("claim %s cannot bind to volume %s: %w\ndelete the claim, correct its manifest, and repeat the command", name, m.Spec.CSI.Handle, err)
 		}
 	}
 	if err := p.createObject(ctx, m, exists, out); err != nil {
 		return err
 	}
-	if request == nil {
+	if claim == nil {
 		p.Note(m.bindingRule())
 	}
 	return nil

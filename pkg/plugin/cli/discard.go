@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/plugin/discard"
 	"github.com/tarn-csi/tarn/pkg/plugin/install"
@@ -63,7 +62,7 @@ func (c *call) discard(ctx context.Context) error {
 	if c.isOn("dry-run") {
 		return nil
 	}
-	if err := c.confirmDiscard(ctx); err != nil {
+	if err := c.confirm(ctx, "Discard the copy? Type yes: ", "removal"); err != nil {
 		return err
 	}
 	return c.carryOutDiscard(ctx, cluster, plan)
@@ -149,20 +148,6 @@ func (c *call) planDiscard(ctx context.Context, cluster discard.Cluster) (plan d
 		return plan, err
 	}
 	return plan, plan.objects.CheckOwner(plan.Copy.Owner)
-}
-
-func (c *call) confirmDiscard(ctx context.Context) error {
-	switch {
-	case c.isOn("yes"):
-		return nil
-	case c.kube.Terminal == nil:
-		return errors.New("nothing changed: stdin is not a terminal: use --yes to skip confirmation")
-	}
-	c.cmd.PrintErr("Discard the copy? Type yes: ")
-	if !input.ReadsYes(ctx, c.kube.Terminal) {
-		return errors.New("nothing changed: the removal was not confirmed")
-	}
-	return nil
 }
 
 func (c *call) discardVolume(ctx context.Context, cluster discard.Cluster, plan discardPlan) error {

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/help"
 	"github.com/tarn-csi/tarn/pkg/plugin/kubectl"
@@ -69,7 +68,7 @@ func (c *call) replace(ctx context.Context) error {
 	if c.isOn("dry-run") {
 		return nil
 	}
-	if err := c.confirmReplacement(ctx); err != nil {
+	if err := c.confirm(ctx, help.ReplacementQuestion, "replacement"); err != nil {
 		return err
 	}
 	if err := c.runTarn(ctx, remote.Streams{Out: os.Stdout}, plan.flagsFor("restore")...); err != nil {
@@ -148,20 +147,6 @@ func (c *call) adviseOn(ctx context.Context, plan replacement) workloads.Advice 
 		c.note("cannot name the workloads, so see \"Stop a workload\" in the manual: " + err.Error())
 	}
 	return advice
-}
-
-func (c *call) confirmReplacement(ctx context.Context) error {
-	switch {
-	case c.isOn("yes"):
-		return nil
-	case c.kube.Terminal == nil:
-		return errors.New("nothing changed: stdin is not a terminal: use --yes to skip confirmation")
-	}
-	c.cmd.PrintErr(help.ReplacementQuestion)
-	if !input.ReadsYes(ctx, c.kube.Terminal) {
-		return errors.New("nothing changed: the replacement was not confirmed")
-	}
-	return nil
 }
 
 // exchange reads the workloads again, because a restore can take hours.

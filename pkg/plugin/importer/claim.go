@@ -42,11 +42,11 @@ func isAboutBinding(key string) bool {
 	return key == annotation || slices.Contains(bindingDomains, path.Dir(key))
 }
 
-func save(c *kubectl.Claim, volumeMode string) savedClaim {
+func saveClaim(c *kubectl.Claim, volumeMode string) savedClaim {
 	annotations := maps.Clone(c.Annotations)
 	maps.DeleteFunc(annotations, func(key, _ string) bool { return isAboutBinding(key) })
 	return savedClaim{
-		UID: c.UID, Labels: c.Labels, Annotations: annotations, Owners: c.OwnerReferences, Managers: forTools(c.ManagedFields),
+		UID: c.UID, Labels: c.Labels, Annotations: annotations, Owners: c.OwnerReferences, Managers: managersToKeep(c.ManagedFields),
 		AccessModes: c.Spec.AccessModes, VolumeMode: volumeMode, Requests: c.Spec.Resources.Requests, Limits: c.Spec.Resources.Limits,
 		DataSource: c.Spec.DataSource, DataSourceRef: c.Spec.DataSourceRef, Selector: c.Spec.Selector,
 	}
@@ -66,7 +66,7 @@ func (j *job) withCurrentClaim() journal {
 	if !next.isUnderWay() { // later, the policy is the import's own Retain
 		next.Policy = pv.Spec.ReclaimPolicy
 	}
-	next.Claim = save(c, pv.Spec.VolumeMode)
+	next.Claim = saveClaim(c, pv.Spec.VolumeMode)
 	if earlier := j.journal.Claim; next.isUnderWay() && earlier.UID != c.UID { // someone may have recreated it from a bare manifest
 		next.Claim.UID, next.Claim.Labels, next.Claim.Annotations = earlier.UID, merged(earlier.Labels, c.Labels), merged(earlier.Annotations, next.Claim.Annotations)
 		if len(c.OwnerReferences) == 0 {

@@ -29,9 +29,9 @@ func wasCreatedByTarn(c *kubectl.Claim) bool {
 	})
 }
 
-// isCreator reports whether an entry stems from the creation of a claim with Tarn's text. Version 0.5.0 has used kubectl's
-// default manager, and its manual applied the printed claims. An apply on the client does not read its entry.
-func isCreator(entry kubectl.Fields) bool {
+// isFromCreation reports whether an entry only records who created the claim: the plugin, the plugin of version 0.5.0
+// (kubectl-create), or a user who applied a claim that Tarn had printed. No tool needs such an entry.
+func isFromCreation(entry kubectl.Fields) bool {
 	spec, _ := specOf(entry)
 	hasAppliedTarnsClaim := entry["manager"] == "kubectl-client-side-apply" && spec["f:volumeName"] != nil
 	return entry["manager"] == kubectl.FieldManager || entry["manager"] == "kubectl-create" || hasAppliedTarnsClaim
@@ -40,11 +40,11 @@ func isCreator(entry kubectl.Fields) bool {
 // mutableFields lists the fields of a bound claim's spec that can change.
 var mutableFields = []string{"f:resources", "f:volumeAttributesClassName"}
 
-// forTools returns managedFields without the claim's creator, and without a manager for any immutable field, so that no
+// managersToKeep returns managedFields without the claim's creator, and without a manager for any immutable field, so that no
 // program tries to remove one.
-func forTools(entries []kubectl.Fields) (result []kubectl.Fields) {
+func managersToKeep(entries []kubectl.Fields) (result []kubectl.Fields) {
 	for _, entry := range entries {
-		if isCreator(entry) {
+		if isFromCreation(entry) {
 			continue
 		}
 		spec, all := specOf(entry)
@@ -74,17 +74,18 @@ func isExposedToFlux(c *kubectl.Claim) bool {
 	})
 }
 
-// repairClaim frees the fields of a claim that version 0.5.0 has created. It changes no other claim.
+// repairClaim corrects the field managers of a claim that version 0.5.0 has created. A claim whose own manifest sets
+// volumeName looks the same, and the correction does it no harm.
 func (j *job) repairClaim(ctx context.Context) error {
 	claim, err := kubectl.Get[kubectl.Claim](ctx, j.Kube, j.name().Namespace, j.name().Claim, kubectl.WithManagers)
 	if claim == nil || !isExposedToFlux(claim) {
 		return err
 	}
 	if j.IsDryRun {
-		j.addNotes("Flux would reject it, and with force delete it: repeat the command without --dry-run to repair its field managers")
+		j.addNotes("if its manifest has no volumeName, Flux would reject it, and with force delete it: repeat the command without --dry-run to repair its field managers")
 		return nil
 	}
-	if _, err := kubectl.Patch[kubectl.Claim](ctx, j.Kube, claim.Meta, kubectl.Fields{"managedFields": forTools(claim.ManagedFields)}, nil); err != nil {
+	if _, err := kubectl.Patch[kubectl.Claim](ctx, j.Kube, claim.Meta, kubectl.Fields{"managedFields": managersToKeep(claim.ManagedFields)}, nil); err != nil {
 		return err
 	}
 	j.addNotes("repaired its field managers, so that Flux and Helm can change it: if its manifest has a dataSource, dataSourceRef or selector that the claim lacks, remove those")

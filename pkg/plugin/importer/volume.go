@@ -18,7 +18,7 @@ func (j *job) begin(ctx context.Context) error {
 	if err := cmp.Or(j.checkObjects(), j.checkUnused(ctx)); err != nil {
 		return err
 	}
-	if err := j.checkNewClaim(ctx); err != nil { // those claims may also have used up a quota
+	if err := j.checkNewClaim(ctx); err != nil { // claims imported since the check may have used up a quota
 		return err
 	}
 	next := j.withCurrentClaim()

@@ -19,7 +19,7 @@ type Advice struct {
 // step has the words of a command.
 type step []string
 
-// object returns the object and the namespace of a step from the function on.
+// object identifies the target of a step "kubectl -n NAMESPACE VERB KIND/NAME".
 func (s step) object() string { return s[4] + " " + s[2] }
 
 // Stop returns the lines that stop the workloads, and Start those that start them again. flags follow each kubectl and flux.

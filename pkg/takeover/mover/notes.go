@@ -81,6 +81,6 @@ func (c *call) noteLaterSettings() {
 		}
 	}
 	if len(reverted) > 0 {
-		c.note("these properties get back what they had or inherited before the import: %s", strings.Join(reverted, ", "))
+		c.note("the undo resets these properties to their values from before the import: %s", strings.Join(reverted, ", "))
 	}
 }
