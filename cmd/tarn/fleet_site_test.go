@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -138,9 +137,9 @@ func (r repository) Snapshots(ctx context.Context, tag string) ([]restic.Snapsho
 	return r.Repository.Snapshots(ctx, tag)
 }
 
-func (r repository) Dump(ctx context.Context, id, name string, to io.Writer) error {
+func (r repository) ReadBytes(ctx context.Context, s restic.Snapshot, name string) ([]byte, error) {
 	defer r.take()()
-	return r.Repository.Dump(ctx, id, name, to)
+	return r.Repository.ReadBytes(ctx, s, name)
 }
 
 // create makes a volume for the claim shop/CLAIM, and returns its ID. Its text is its name.

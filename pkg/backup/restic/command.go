@@ -27,6 +27,8 @@ type command struct {
 	skipsLock bool
 	// skipsCache prevents a sound copy in the cache from hiding a damaged file.
 	skipsCache bool
+	// isCompared is set by read, and by nothing else.
+	isCompared bool
 	// isAlone hides all other processes from restic.
 	isAlone bool
 	// mount appears in restic's directory as mountName, or else as filesName.
@@ -45,6 +47,9 @@ func (c command) takesLock() bool { return !c.isRead && !c.skipsLock && c.args[0
 
 // attempt runs one process. The output can be nil only after an error.
 func (r *Repository) attempt(ctx context.Context, c command) (out *output, err error) {
+	if err := c.checkCompared(); err != nil {
+		return nil, err
+	}
 	cmd, v, err := r.config.Program.command(ctx, r.config.Runner)
 	if err != nil {
 		return nil, err

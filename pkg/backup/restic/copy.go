@@ -3,8 +3,10 @@ package restic
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 )
@@ -33,8 +35,30 @@ func copyArguments(content []byte) ([]string, error) {
 	return []string{"--exclude=" + copyPrefix + text}, nil
 }
 
-// Content returns the file of a snapshot from SaveBytes. It returns nil if only Dump can read that file.
-func (s Snapshot) Content() []byte {
+// maxFileBytes is enough for the receipt of more than 100,000 volumes.
+const maxFileBytes = 256 << 20
+
+// ReadBytes returns the file of a snapshot from SaveBytes. It starts no process if the snapshot has a copy, and takes no lock.
+func (r *Repository) ReadBytes(ctx context.Context, s Snapshot, name string) ([]byte, error) {
+	if s.Summary.Bytes > maxFileBytes {
+		return nil, fmt.Errorf("it exceeds %d MiB", maxFileBytes>>20)
+	}
+	content := s.copiedContent()
+	if content != nil && int64(len(content)) == s.Summary.Bytes {
+		return content, nil
+	}
+	err := r.readFile(ctx, s.ID, "/"+name, s.Summary.Bytes, func(from io.Reader) (err error) {
+		content, err = io.ReadAll(from)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return content, nil
+}
+
+// copiedContent returns nil unless the snapshot has a readable copy.
+func (s Snapshot) copiedContent() []byte {
 	if len(s.Excludes) == 0 || !strings.HasPrefix(s.Excludes[0], copyPrefix) {
 		return nil
 	}

@@ -25,6 +25,7 @@ const (
 const (
 	checkTarget   = "check that the target is reachable and has free space"
 	allowDeletion = "allow deletion on the target, or set appendOnly and maintain the repository from another machine"
+	verifyTarget  = "run `tarn backup verify`"
 	maxCauseRunes = 240
 )
 
@@ -38,7 +39,7 @@ var remedies = []struct {
 	{regexp.MustCompile(`^Remove\(.*(?i:forbidden|denied)`), allowDeletion},
 	{regexp.MustCompile(`(?i)unauthorized|forbidden|access denied|access key|signature|credentials`), "check the target's credentials and their rights"},
 	{regexp.MustCompile(`<lock/.*invalid data|invalid lock file`), "run `restic unlock --remove-all` while nothing uses the repository"},
-	{regexp.MustCompile(corruption + `|Load\(<data/.*(not exist|no such file|too short|out of bounds|range)`), "run `tarn backup verify`"},
+	{regexp.MustCompile(corruption + `|Load\(<data/.*(not exist|no such file|too short|out of bounds|range)`), verifyTarget},
 	{regexp.MustCompile(`snapshot.*(not exist|no such file)`), "choose another backup"},
 	{regexp.MustCompile(`file name too long`), "shorten that path to less than 4,000 bytes"},
 	{regexp.MustCompile(`xattr.*argument list too long`), "shorten that file's list of extended attributes"},
@@ -83,6 +84,9 @@ func (o *output) explain(err error, cause, advice string) error {
 			advice = remedy.advice
 			break
 		}
+	}
+	if advice == verifyTarget {
+		return fmt.Errorf("%w (%s): %w", err, o.clean(cause), ErrDamaged)
 	}
 	return fmt.Errorf("%w (%s): %s", err, o.clean(cause), advice)
 }

@@ -29,29 +29,38 @@ func (r *Repository) ListFiles(ctx context.Context, id, top string, recursive bo
 	if recursive {
 		args = append(args, "--recursive")
 	}
-	var failure error
+	var saved Summary
+	var found tally
 	listedTop := string([]rune(top))
-	parser := lines(func(line string) {
-		h, err := parseNode(line)
-		if failure = cmp.Or(failure, err); failure != nil || h == nil {
-			return
+	parse := func(line string) error {
+		h, err := parseNode(line, &saved)
+		if err != nil || h == nil {
+			return err
+		}
+		if h.Typeflag == tar.TypeReg {
+			found.add(h)
 		}
 		if h.Name == listedTop {
 			h.Name = top
 		}
-		failure = visit(h)
-	})
-	_, err := r.attempt(ctx, command{args: args, isRead: true, data: writerFunc(func(p []byte) (int, error) {
-		n, err := parser.Write(p)
-		return n, cmp.Or(failure, err)
-	})})
-	return cmp.Or(failure, err)
+		return visit(h)
+	}
+	// The snapshot has totals only for the whole tree. For a part, restic verifies each directory against its hash.
+	compare := func(*output) error {
+		if isWhole := recursive && top == "."; isWhole {
+			return found.covers(tally{saved.Files, saved.Bytes})
+		}
+		return nil
+	}
+	_, err := r.read(ctx, compare, source{command{args: args, isRead: true}, eachLine(parse)})
+	return err
 }
 
 var nodeTypes = map[string]byte{"file": tar.TypeReg, "dir": tar.TypeDir, "symlink": tar.TypeSymlink}
 
-// parseNode reads a line of `restic ls --json`. It returns nil for a line about anything but a file.
-func parseNode(line string) (*tar.Header, error) {
+// parseNode reads a line of `restic ls --json`. It returns nil for a line about anything but a file, and stores
+// the totals of the line about the snapshot.
+func parseNode(line string, totals *Summary) (*tar.Header, error) {
 	var node struct {
 		Message    string `json:"message_type"`
 		Type, Path string
@@ -59,9 +68,13 @@ func parseNode(line string) (*tar.Header, error) {
 		Size       int64
 		Mode       fs.FileMode
 		Mtime      time.Time
+		Summary    Summary
 	}
 	if err := json.Unmarshal([]byte(line), &node); err != nil {
 		return nil, fmt.Errorf("cannot read restic's list of files: %w", err)
+	}
+	if node.Message == "snapshot" {
+		*totals = node.Summary
 	}
 	if node.Message != "node" {
 		return nil, nil
@@ -86,9 +99,7 @@ func volumePath(stored string) (string, error) {
 	return path.Clean(rest), nil
 }
 
-// tally sums up a tree without its special files.
-type tally struct{ entries, bytes int64 }
-
+// add counts no special file.
 func (t *tally) add(h *tar.Header) {
 	if h.Typeflag != tar.TypeFifo {
 		t.entries++
@@ -119,13 +130,13 @@ func (r *Repository) ReadFiles(ctx context.Context, id, top string, visit func(*
 		return err
 	}
 	if first.Typeflag == tar.TypeReg {
-		return r.readDump(ctx, id, storedPath(top), func(content io.Reader) error { return visit(first, content) })
+		return r.readFile(ctx, id, storedPath(top), first.Size, func(content io.Reader) error { return visit(first, content) })
 	}
 	if err := visit(first, nil); err != nil || first.Typeflag != tar.TypeDir {
 		return err
 	}
 	found.add(first)
-	err = r.readDump(ctx, id, storedPath(top), func(stream io.Reader) error {
+	_, err = r.read(ctx, func(*output) error { return found.covers(listed) }, dumpOf(id, storedPath(top), func(stream io.Reader) error {
 		return readArchive(stream, func(h *tar.Header, content io.Reader) error {
 			if h.Typeflag == tar.TypeReg && h.Size == 0 && path.Dir(h.Name) == top && isSpecial[path.Base(h.Name)] {
 				return nil
@@ -133,11 +144,7 @@ func (r *Repository) ReadFiles(ctx context.Context, id, top string, visit func(*
 			found.add(h)
 			return visit(h, content)
 		})
-	})
-	// If restic cannot load the list of a directory, `restic dump` omits the remaining files and exits with 0.
-	if isShort := found.entries < listed.entries || found.bytes < listed.bytes; err == nil && isShort {
-		return fmt.Errorf("restic has returned only %d of %d files and directories: repeat the command, or run `tarn backup verify`", found.entries, listed.entries)
-	}
+	}))
 	return err
 }
 
@@ -157,23 +164,4 @@ func readArchive(stream io.Reader, visit func(*tar.Header, io.Reader) error) err
 			return err
 		}
 	}
-}
-
-// readDump fails if restic does, even if read has succeeded, because restic also ends a failed archive properly.
-func (r *Repository) readDump(ctx context.Context, id, name string, read func(io.Reader) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	from, to := io.Pipe()
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		to.CloseWithError(r.Dump(ctx, id, name, to))
-	}()
-	err := read(from)
-	if err == nil {
-		_, err = io.Copy(io.Discard, from)
-	}
-	cancel()
-	from.CloseWithError(err)
-	<-ended
-	return err
 }

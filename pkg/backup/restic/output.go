@@ -38,6 +38,7 @@ type status struct {
 	TotalBytes     int64  `json:"total_bytes"`
 	FilesDone      int64  `json:"files_done"`
 	FilesRestored  int64  `json:"files_restored"`
+	FilesSkipped   int64  `json:"files_skipped"`
 	BytesDone      int64  `json:"bytes_done"`
 	BytesRestored  int64  `json:"bytes_restored"`
 	BytesProcessed int64  `json:"total_bytes_processed"`
@@ -56,6 +57,7 @@ type output struct {
 
 	// These fields come from stdout.
 	status, summary status
+	hasSummary      bool
 	counter         string
 
 	// These fields come from stderr. restic has given up on failedRequest, but may retry lastRequest.
@@ -86,7 +88,7 @@ func (o *output) readStdout(line string) {
 		return
 	}
 	if message.Type == "summary" {
-		o.summary = message.status
+		o.summary, o.hasSummary = message.status, true
 	}
 	if s := message.status; s != o.status {
 		o.status = s

@@ -168,11 +168,11 @@ func TestListingHasSmallFiles(t *testing.T) {
 	f, ctx := newFixture(t), t.Context()
 	small, large := bytes.Repeat([]byte("a*\n"), 100_000), random(maxCopyBytes)
 	must(f.SaveBytes(ctx, "name", small, nil))
-	id := must(f.SaveBytes(ctx, ImageName, large, nil))
+	must(f.SaveBytes(ctx, ImageName, large, nil))
 	list := must(f.Snapshots(ctx, ""))
 	f.ran("backup backup snapshots")
-	equal(t, [][]byte{list[0].Content(), list[1].Content()}, [][]byte{small, nil})
-	f.holds(id, large)
+	equal(t, [][]byte{must(f.ReadBytes(ctx, list[0], "name")), must(f.ReadBytes(ctx, list[1], ImageName))}, [][]byte{small, large})
+	f.ran("dump")
 }
 
 func TestOnlyChangedFilesCountAsRead(t *testing.T) {

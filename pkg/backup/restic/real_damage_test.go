@@ -68,7 +68,7 @@ func TestDumpOfDamagedImageFails(t *testing.T) {
 	pack := f.packsBySize()[1]
 	for _, damage := range []func(string) error{flip, cut, os.Remove} {
 		ok(t, damage(pack))
-		fails(t, f.Dump(t.Context(), id, ImageName, io.Discard), "tarn backup verify")
+		fails(t, f.ReadImage(t.Context(), id, 10000, io.Discard), "tarn backup verify")
 	}
 }
 
@@ -122,7 +122,7 @@ func TestUnusualFiles(t *testing.T) {
 	})).ID
 	ok(t, f.RestoreFiles(ctx, id, bind(target), nil))
 	equal(t, string(must(os.ReadFile(target+"/a"))), "a")
-	fails(t, f.Dump(ctx, strings.Repeat("0", 64), ImageName, io.Discard), "choose another backup")
+	fails(t, f.ReadImage(ctx, strings.Repeat("0", 64), 1, io.Discard), "choose another backup")
 
 	lacks(t, errOf(save(func(file string) (err error) {
 		for i := 0; i < 300 && err == nil; i++ {

@@ -45,7 +45,7 @@ func TestListAndReadFiles(t *testing.T) {
 		ok(t, os.Remove(pack))
 	}
 	fails(t, f.ReadFiles(ctx, id, ".", visit), "restic dump failed")
-	fails(t, f.readDump(ctx, id, odd, func(io.Reader) error { return nil }), "restic dump failed")
+	fails(t, f.readFile(ctx, id, odd, 1, func(io.Reader) error { return nil }), "restic dump failed")
 }
 
 // saveWithSeparateList saves five files, and returns the pack that has only the lists of the directory a/b and of

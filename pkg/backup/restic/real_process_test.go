@@ -95,7 +95,7 @@ func TestIsolation(t *testing.T) {
 	kill()
 
 	id := f.put(random(10))
-	kill = s.stuck(t, ".", func(ctx context.Context) error { return f.Dump(ctx, id, ImageName, io.Discard) })
+	kill = s.stuck(t, ".", func(ctx context.Context) error { return f.ReadImage(ctx, id, 1<<20, io.Discard) })
 	pid = resticBelow(t, self, "dump")
 	has(pid, "cmdline", "--limit", false)
 	equal(t, []string{procField(self, "stat", 16), procField(pid, "stat", 16)}, []string{nice, nice})

@@ -35,9 +35,11 @@ func TestCostOfLatency(t *testing.T) {
 	seconds := map[string][]float64{}
 	for range rounds {
 		for name, restore := range map[string]func() error{
-			"image":       func() error { return d.Dump(ctx, image, ImageName, io.Discard) },
-			"one process": func() error { return d.Dump(ctx, segments, segment.Root, io.Discard) },
-			"shards":      func() error { return d.ReadSegments(ctx, d.stored(segments), discard) },
+			"image": func() error { return d.ReadImage(ctx, image, size, io.Discard) },
+			"one process": func() error {
+				return errOf(d.read(ctx, func(*output) error { return nil }, dumpOf(segments, segment.Root, func(io.Reader) error { return nil })))
+			},
+			"shards": func() error { return d.ReadSegments(ctx, d.stored(segments), discard) },
 		} {
 			began := time.Now()
 			ok(t, restore())

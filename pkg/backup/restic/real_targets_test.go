@@ -137,7 +137,7 @@ func TestWrongPassword(t *testing.T) {
 	f, ctx := newFixture(t), t.Context()
 	id := f.put(random(10))
 	f.env["RESTIC_PASSWORD"] = "other"
-	for _, err := range []error{f.putNew(ctx), f.Dump(ctx, id, ImageName, io.Discard), f.Prune(ctx), errOf(f.Check(ctx, "")), errOf(f.Snapshots(ctx, ""))} {
+	for _, err := range []error{f.putNew(ctx), f.ReadImage(ctx, id, 1<<20, io.Discard), f.Prune(ctx), errOf(f.Check(ctx, "")), errOf(f.Snapshots(ctx, ""))} {
 		is(t, err, ErrWrongPassword)
 	}
 	delete(f.env, "RESTIC_PASSWORD")

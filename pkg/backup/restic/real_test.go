@@ -121,7 +121,7 @@ func TestFilesComeBack(t *testing.T) {
 		t.Errorf("saved %d bytes, and restored %d into %d blocks", saved, restored, sparse.Blocks)
 	}
 	list := must(f.Snapshots(ctx, "c"))
-	equal(t, list, []Snapshot{{ID: id, Time: list[0].Time, Tags: []string{"a=b", "c"}}})
+	equal(t, list, []Snapshot{{ID: id, Time: list[0].Time, Tags: []string{"a=b", "c"}, Summary: list[0].Summary}})
 
 	dir := t.TempDir()
 	ok(t, f.Extract(ctx, id, odd, dir))
@@ -155,7 +155,7 @@ func TestImage(t *testing.T) {
 	id := must(f.SaveImage(ctx, device, 1<<20, nil, nil)).ID
 	f.holds(id, data)
 	f.ran("backup backup dump")
-	is(t, f.Dump(ctx, id, ImageName, writerFunc(func([]byte) (int, error) { return 0, unix.ENOSPC })), unix.ENOSPC)
+	is(t, f.ReadImage(ctx, id, 1<<20, writerFunc(func([]byte) (int, error) { return 0, unix.ENOSPC })), unix.ENOSPC)
 	fails(t, f.RestoreFiles(ctx, id, bind(t.TempDir()), nil), "holds no filesystem")
 	ok(t, f.Forget(ctx, []string{id}))
 	ok(t, f.Forget(ctx, []string{id}))
@@ -169,7 +169,7 @@ func TestImage(t *testing.T) {
 func (f *fixture) holds(id string, want []byte) {
 	f.t.Helper()
 	var got bytes.Buffer
-	ok(f.t, f.Dump(f.t.Context(), id, ImageName, &got))
+	ok(f.t, f.ReadImage(f.t.Context(), id, int64(len(want)), &got))
 	if !bytes.Equal(got.Bytes(), want) {
 		f.t.Fatalf("snapshot %s has other data", id)
 	}

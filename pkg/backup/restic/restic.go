@@ -26,6 +26,8 @@ var (
 	ErrWrongPassword = errors.New("the password is wrong")
 	ErrLocked        = errors.New("the repository is locked")
 	ErrStalled       = errors.New("restic made no progress")
+	// ErrDamaged is the advice at the end of an error that lost or corrupt data can have caused.
+	ErrDamaged = errors.New(verifyTarget)
 )
 
 const (

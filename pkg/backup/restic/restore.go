@@ -11,13 +11,13 @@ import (
 	"strings"
 )
 
-// Dump streams one file of a snapshot. It returns the writer's error unchanged, and takes no lock.
-func (r *Repository) Dump(ctx context.Context, id, name string, to io.Writer) error {
-	if err := checkIDs(id); err != nil {
+// ReadImage streams the disk of a snapshot from SaveImage, and fails unless it has size bytes. It returns the writer's
+// error unchanged, and takes no lock.
+func (r *Repository) ReadImage(ctx context.Context, id string, size int64, to io.Writer) error {
+	return r.readFile(ctx, id, "/"+ImageName, size, func(content io.Reader) error {
+		_, err := io.Copy(to, content)
 		return err
-	}
-	_, err := r.attempt(ctx, command{args: []string{"dump", id, filepath.Join("/", name)}, isRead: true, data: to})
-	return err
+	})
 }
 
 // RestoreFiles fills an empty filesystem from a snapshot of SaveFiles. It restores holes and all metadata, including
@@ -27,11 +27,11 @@ func (r *Repository) RestoreFiles(ctx context.Context, id string, m Mount, p Pro
 		return err
 	}
 	args := []string{"restore", id, "--json", "--sparse", "--include=/" + filesName}
-	out, err := r.attempt(ctx, command{args: append(args, "--target=."), isRead: true, mount: m, progress: p})
+	out, err := r.restore(ctx, command{args: append(args, "--target=."), mount: m, progress: p})
 	if ctx.Err() == nil && out.lacksOnlyUnfitFiles() {
 		// restic saves with relative paths, but restores with absolute ones.
 		args = append(args, "--target="+shortDir, "--overwrite=if-changed")
-		out, err = r.attempt(ctx, command{args: args, isRead: true, mount: alsoInShortDir(m)})
+		out, err = r.restore(ctx, command{args: args, mount: alsoInShortDir(m)})
 	}
 	switch {
 	case ctx.Err() == nil && out.lacksOnlyUnfitFiles():
@@ -52,7 +52,7 @@ func (r *Repository) Extract(ctx context.Context, id string, paths []string, dir
 	if err != nil {
 		return err
 	}
-	if out, err := r.attempt(ctx, command{args: args, isRead: true}); ctx.Err() == nil && out.lacksOnlyUnfitFiles() {
+	if out, err := r.restore(ctx, command{args: args}); ctx.Err() == nil && out.lacksOnlyUnfitFiles() {
 		return &IncompleteError{out.files.missing}
 	} else if err != nil {
 		return err

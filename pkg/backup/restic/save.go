@@ -78,7 +78,7 @@ func (r *Repository) SaveImage(ctx context.Context, device *os.File, size int64,
 	return r.saveStdin(ctx, command{device: device, progress: p}, ImageName, size, tags)
 }
 
-// SaveBytes saves one file, which must not be empty, and returns the snapshot's ID. See Snapshot.Content.
+// SaveBytes saves one file, which must not be empty, and returns the snapshot's ID. See ReadBytes.
 func (r *Repository) SaveBytes(ctx context.Context, name string, content []byte, tags []string) (string, error) {
 	args, err := copyArguments(content)
 	if err != nil {

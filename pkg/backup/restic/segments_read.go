@@ -2,7 +2,6 @@ package restic
 
 import (
 	"archive/tar"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,8 +10,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/tarn-csi/tarn/pkg/backup/segment"
 )
@@ -44,13 +41,12 @@ func (f *foundSegments) add(file string, length int64, mtime time.Time) (offset 
 	return offset, nil
 }
 
-// complete returns the layout if it has exactly the expected segments. If the list of a directory is lost,
-// `restic dump` omits the remaining files and exits with 0.
-func (f *foundSegments) complete() (segment.Layout, error) {
+// compare requires exactly the expected segments, and sorts them.
+func (f *foundSegments) compare(*output) error {
 	if f.layout.Sort(); f.layout.Summary() != f.want.Summary {
-		return segment.Layout{}, fmt.Errorf("the %d segments that restic has found are not the %d of the backup: run `tarn backup verify`", len(f.layout.Segments), f.want.Count)
+		return fmt.Errorf("the %d segments that restic has found are not the %d of the backup: %w", len(f.layout.Segments), f.want.Count, ErrDamaged)
 	}
-	return f.layout, nil
+	return nil
 }
 
 // ListSegments returns the segments of a backup with their versions. It takes no lock.
@@ -59,16 +55,16 @@ func (r *Repository) ListSegments(ctx context.Context, from segment.Stored) (seg
 	if err != nil {
 		return segment.Layout{}, err
 	}
-	_, err = r.readEntries(ctx, command{args: []string{"ls", "--json", from.ID}}, func(e entry) (err error) {
+	_, err = r.read(ctx, found.compare, entriesOf(command{args: []string{"ls", "--json", from.ID}}, func(e entry) (err error) {
 		if e.Type == "file" && e.Path != sizePath {
 			_, err = found.add(e.Path, e.Size, e.Mtime)
 		}
 		return err
-	})
+	}))
 	if err != nil {
 		return segment.Layout{}, err
 	}
-	return found.complete()
+	return found.layout, nil
 }
 
 // ModifiedSegments returns the offsets of the segments that two snapshots both have, but with different content.
@@ -83,16 +79,19 @@ func (r *Repository) ModifiedSegments(ctx context.Context, before, after string)
 			skipped = line
 		}
 	}}
-	out, err := r.readEntries(ctx, c, func(e entry) error {
+	compare := func(out *output) error {
+		if skipped != "" || !hasEnded {
+			return out.explain(errors.New("restic cannot compare all segments"), skipped, checkTarget)
+		}
+		return nil
+	}
+	_, err := r.read(ctx, compare, entriesOf(c, func(e entry) error {
 		if offset, ok := segment.ParsePath(e.Path); ok && strings.Contains(e.Modifier, "M") {
 			modified[offset] = true
 		}
 		hasEnded = e.Message == "statistics"
 		return nil
-	})
-	if err == nil && (skipped != "" || !hasEnded) {
-		err = out.explain(errors.New("restic cannot compare all segments"), skipped, checkTarget)
-	}
+	}))
 	return modified, err
 }
 
@@ -104,19 +103,16 @@ type entry struct {
 	Mtime                time.Time
 }
 
-// readEntries runs a command with the priority of a backup.
-func (r *Repository) readEntries(ctx context.Context, c command, visit func(entry) error) (*output, error) {
-	var failure error
-	c.skipsLock, c.data = true, lines(func(line string) {
+// entriesOf returns a source with the priority of a backup.
+func entriesOf(c command, visit func(entry) error) source {
+	c.skipsLock = true
+	return source{c, eachLine(func(line string) error {
 		var e entry
 		if err := json.Unmarshal([]byte(line), &e); err != nil {
-			failure = cmp.Or(failure, fmt.Errorf("cannot read the output of restic %s: %w", c.args[0], err))
-		} else if failure == nil {
-			failure = visit(e)
+			return fmt.Errorf("cannot read the output of restic %s: %w", c.args[0], err)
 		}
-	})
-	out, err := r.attempt(ctx, c)
-	return out, cmp.Or(err, failure)
+		return visit(e)
+	})}
 }
 
 // ReadSegments passes each segment of a backup to write, with up to segment.Shards calls at a time. The disk is complete
@@ -126,24 +122,18 @@ func (r *Repository) ReadSegments(ctx context.Context, from segment.Stored, writ
 	if err != nil {
 		return err
 	}
-	group, ctx := errgroup.WithContext(ctx)
-	dump := func(dir string) {
-		group.Go(func() error {
-			return r.readDump(ctx, from.ID, dir, func(stream io.Reader) error { return found.unpack(stream, write) })
-		})
-	}
-	if from.Count*segment.Bytes <= segment.StripeBytes { // further processes would cost more than they save
-		dump(segment.Root)
-	} else {
-		for shard := range int64(segment.Shards) {
-			dump(segment.ShardPath(shard))
-		}
-	}
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	_, err = found.complete()
+	_, err = r.read(ctx, found.compare, dumpsOf(from, func(stream io.Reader) error { return found.unpack(stream, write) })...)
 	return err
+}
+
+func dumpsOf(from segment.Stored, consume func(io.Reader) error) (dumps []source) {
+	if from.Count*segment.Bytes <= segment.StripeBytes { // further processes would cost more than they save
+		return []source{dumpOf(from.ID, "/"+segment.Root, consume)}
+	}
+	for shard := range int64(segment.Shards) {
+		dumps = append(dumps, dumpOf(from.ID, segment.ShardPath(shard), consume))
+	}
+	return dumps
 }
 
 func (f *foundSegments) unpack(stream io.Reader, write func(offset int64, content io.Reader) error) error {

@@ -24,10 +24,17 @@ type Snapshot struct {
 	ID   string
 	Time time.Time
 	Tags []string
-	// Excludes has the patterns of the backup. See Content.
+	// Excludes has the patterns of the backup. See ReadBytes.
 	Excludes []string
+	Summary  Summary
 	// IsCorrupt means that only the ID is known.
 	IsCorrupt bool
+}
+
+// Summary has the totals of the regular files, as restic has counted them during the save.
+type Summary struct {
+	Files int64 `json:"total_files_processed"`
+	Bytes int64 `json:"total_bytes_processed"`
 }
 
 // Snapshots returns the snapshots with a tag, oldest first, or all if tag is empty. It takes no lock.
@@ -41,20 +48,10 @@ func (r *Repository) Snapshots(ctx context.Context, tag string) ([]Snapshot, err
 }
 
 func (r *Repository) list(ctx context.Context, tag string) ([]Snapshot, error) {
-	var list []Snapshot
-	from, to := io.Pipe()
-	decoded := make(chan error)
-	go func() {
-		var err error
-		if list, err = decodeSnapshots(from); err != nil {
-			err = fmt.Errorf("cannot read restic's list of snapshots: %w", err)
-		}
-		_, rest := io.Copy(io.Discard, from)
-		decoded <- cmp.Or(err, rest)
-	}()
 	var omitted string
-	var corrupt []Snapshot
-	c := command{args: []string{"snapshots", "--json"}, isRead: true, data: to, onStderr: func(line string) {
+	var list, corrupt []Snapshot
+	var malformed error
+	c := command{args: []string{"snapshots", "--json"}, isRead: true, onStderr: func(line string) {
 		if isOmission(line) {
 			omitted = line
 		} else if m := ignoredPattern().FindStringSubmatch(line); m != nil {
@@ -64,12 +61,21 @@ func (r *Repository) list(ctx context.Context, tag string) ([]Snapshot, error) {
 	if tag != "" {
 		c.args = append(c.args, "--tag="+tag)
 	}
-	out, err := r.attempt(ctx, c)
-	if err := cmp.Or(err, to.Close(), <-decoded); err != nil {
-		return nil, err
+	decode := func(stdout io.Reader) error {
+		list, malformed = decodeSnapshots(stdout) // a failure of restic takes precedence
+		return nil
 	}
-	if omitted != "" {
-		return nil, out.explain(errIncomplete, omitted, checkTarget)
+	compare := func(out *output) error {
+		if malformed != nil {
+			return fmt.Errorf("cannot read restic's list of snapshots: %w", malformed)
+		}
+		if omitted != "" {
+			return out.explain(errIncomplete, omitted, checkTarget)
+		}
+		return nil
+	}
+	if _, err := r.read(ctx, compare, source{c, decode}); err != nil {
+		return nil, err
 	}
 	slices.SortStableFunc(list, func(a, b Snapshot) int { return a.Time.Compare(b.Time) })
 	return append(list, corrupt...), nil

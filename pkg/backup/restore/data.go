@@ -100,10 +100,7 @@ func (d data) writeDisk(ctx context.Context, zvol string) (isBlank bool, err err
 
 func (d data) writeImage(ctx context.Context, disk io.WriterAt, buffer []byte) (hasData bool, err error) {
 	w := &sparseWriter{to: disk, buffer: buffer[:0:chunkBytes], progress: d.progress}
-	err = d.repository.Dump(ctx, d.backup.Data, restic.ImageName, w)
-	if err == nil && w.length() != d.backup.DataBytes {
-		err = fmt.Errorf("the image has %d bytes instead of %d: run `tarn backup verify`", w.length(), d.backup.DataBytes)
-	}
+	err = d.repository.ReadImage(ctx, d.backup.Data, d.backup.DataBytes, w)
 	if err != nil && w.err == nil {
 		return false, err
 	}

@@ -3,7 +3,6 @@ package target
 import (
 	"context"
 	"errors"
-	"io"
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
@@ -16,8 +15,8 @@ func (corruptRepository) Snapshots(context.Context, string) ([]restic.Snapshot, 
 	return []restic.Snapshot{{ID: "0123456789", IsCorrupt: true}}, nil
 }
 
-func (corruptRepository) Dump(context.Context, string, string, io.Writer) error {
-	return errors.New("invalid data returned")
+func (corruptRepository) ReadBytes(context.Context, restic.Snapshot, string) ([]byte, error) {
+	return nil, errors.New("invalid data returned")
 }
 
 func TestACorruptSnapshotMayBeAReceipt(t *testing.T) {

@@ -32,7 +32,8 @@ type Repository interface {
 	ModifiedSegments(ctx context.Context, before, after string) (map[int64]bool, error)
 	ReadSegments(ctx context.Context, from segment.Stored, write func(offset int64, content io.Reader) error) error
 	SaveBytes(ctx context.Context, name string, content []byte, tags []string) (string, error)
-	Dump(ctx context.Context, id, name string, to io.Writer) error
+	ReadBytes(ctx context.Context, s restic.Snapshot, name string) ([]byte, error)
+	ReadImage(ctx context.Context, id string, size int64, to io.Writer) error
 	RestoreFiles(ctx context.Context, id string, m restic.Mount, p restic.Progress) error
 	Extract(ctx context.Context, id string, paths []string, dir string) error
 	ExtractBytes(ctx context.Context, id string, paths []string, dir string) (int64, error)
@@ -152,11 +153,9 @@ func (t *Target) read(ctx context.Context, s restic.Snapshot) (catalog.Receipt, 
 	if isCached {
 		return r, nil
 	}
-	content := receiptBuffer(s.Content())
-	if content == nil {
-		if err := t.Repository.Dump(ctx, s.ID, catalog.ReceiptName, &content); err != nil {
-			return r, err
-		}
+	content, err := t.Repository.ReadBytes(ctx, s, catalog.ReceiptName)
+	if err != nil {
+		return r, err
 	}
 	return t.remember(s.ID, content)
 }
@@ -199,17 +198,4 @@ func (t *Target) remember(id string, content []byte) (catalog.Receipt, error) {
 		t.revision++
 	}
 	return r, err
-}
-
-// maxReceiptBytes is enough for more than 100,000 volumes.
-const maxReceiptBytes = 256 << 20
-
-type receiptBuffer []byte
-
-func (b *receiptBuffer) Write(p []byte) (int, error) {
-	if len(*b)+len(p) > maxReceiptBytes {
-		return 0, fmt.Errorf("it exceeds %d MiB", maxReceiptBytes>>20)
-	}
-	*b = append(*b, p...)
-	return len(p), nil
 }

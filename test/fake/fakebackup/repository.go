@@ -233,20 +233,28 @@ func (r *Repository) SaveBytes(ctx context.Context, _ string, content []byte, ta
 	return id, err
 }
 
-// Dump implements target.Repository.
-func (r *Repository) Dump(ctx context.Context, id, name string, to io.Writer) error {
-	write := func(string) error {
+// ReadBytes implements target.Repository.
+func (r *Repository) ReadBytes(ctx context.Context, s restic.Snapshot, _ string) (content []byte, err error) {
+	err = r.command(ctx, "dump", func() (err error) {
+		content, err = r.Read(s.ID)
+		return err
+	})
+	return content, err
+}
+
+// ReadImage implements target.Repository.
+func (r *Repository) ReadImage(ctx context.Context, id string, size int64, to io.Writer) error {
+	if r.layout(id).DiskBytes > 0 {
+		return fmt.Errorf("the snapshot lacks %s", restic.ImageName)
+	}
+	return r.onDataset(ctx, "restore", nil, func(string) error {
 		content, err := r.Read(id)
+		if err == nil && int64(len(content)) != size {
+			return fmt.Errorf("the image has %d bytes instead of %d: %w", len(content), size, restic.ErrDamaged)
+		}
 		_, failure := io.Copy(to, bytes.NewReader(content))
 		return errors.Join(err, failure)
-	}
-	if r.layout(id).DiskBytes > 0 {
-		return fmt.Errorf("the snapshot lacks %s", name)
-	}
-	if name == restic.ImageName {
-		return r.onDataset(ctx, "restore", nil, write)
-	}
-	return r.command(ctx, "dump", func() error { return write("") })
+	})
 }
 
 // RestoreFiles implements target.Repository.
