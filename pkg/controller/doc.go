@@ -14,6 +14,7 @@
 //   - destroy destroys datasets or keeps them as tombstones, and publish gives nodes access.
 //   - access decides whether a node uses a volume locally, and ends that use.
 //   - keyring manages the keys of encrypted volumes, and meter measures space and I/O.
+//   - room decides whether Tarn may take space from a pool.
 //   - pool opens, reads and mounts the pools, and holds the locks of their volumes.
 //   - index caches snapshots and clones, listing caches the reconcile's listings, and report
 //     holds plain results.

@@ -38,7 +38,7 @@ func (s *Service) Trash() *trash.Bin { return s.bin }
 // Reclaimer returns the part that deletes volumes.
 func (s *Service) Reclaimer() *reclaim.Reclaimer { return s.reclaimer }
 
-// Room returns the part that keeps restores, copies and backups from filling a pool.
+// Room returns the part that decides whether Tarn may take space from a pool.
 func (s *Service) Room() *room.Guard { return s.guard }
 
 // Provisioner returns the part that creates and changes volumes.
@@ -80,5 +80,5 @@ func (s *Service) NewFinder(node orphan.NodeState) *orphan.Finder {
 // NewAdopter builds the part that turns existing datasets into volumes.
 func (s *Service) NewAdopter(devices adopt.Devices) *adopt.Adopter {
 	cfg := adopt.Config{Driver: s.cfg.Driver, Exporters: s.cfg.Exporters, ZFS: s.cfg.ZFS, Host: s.cfg.Host, BackupTargets: s.cfg.BackupTargets, Devices: devices}
-	return adopt.New(cfg, s.pools, s.rules, s.keys, s.publisher, s.destroyer)
+	return adopt.New(cfg, s.pools, s.rules, s.keys, s.publisher, s.destroyer, s.guard)
 }

@@ -99,10 +99,10 @@ type Service struct {
 	keys        *keyring.Keyring
 	publisher   *publish.Publisher
 	destroyer   *destroy.Destroyer
+	guard       *room.Guard
 	bin         *trash.Bin
 	reclaimer   *reclaim.Reclaimer
 	snapshots   *snapshot.Store
-	guard       *room.Guard
 	provisioner *provision.Provisioner
 	registry    *reassign.Registry
 	exchanger   *exchange.Exchanger
@@ -133,22 +133,22 @@ func New(cfg Config) (*Service, error) {
 	s.destroyer = destroy.New(destroy.Config{
 		ZFS: cfg.ZFS, DeleteForeignSnapshots: cfg.DeleteForeignSnapshots, Operation: cfg.Operation, Log: cfg.Log,
 	}, s.pools, s.keys)
+	s.guard = room.New(room.Config{ZFS: cfg.ZFS, Host: cfg.Host, Operation: cfg.Operation, Log: cfg.Log}, s.pools)
 	s.bin = trash.New(trash.Config{
-		ZFS: cfg.ZFS, Host: cfg.Host, DeleteForeignSnapshots: cfg.DeleteForeignSnapshots,
-		Operation: cfg.Operation, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log,
-	}, s.pools, s.keys, s.destroyer)
-	s.reclaimer = reclaim.New(reclaim.Config{ZFS: cfg.ZFS, Log: cfg.Log}, s.pools, s.publisher, s.destroyer, s.bin)
-	s.snapshots = snapshot.New(snapshot.Config{ZFS: cfg.ZFS}, s.pools, s.destroyer, s.bin)
-	s.guard = room.New(room.Config{ZFS: cfg.ZFS, Host: cfg.Host, Operation: cfg.Operation, Log: cfg.Log}, s.pools, s.bin)
+		ZFS: cfg.ZFS, DeleteForeignSnapshots: cfg.DeleteForeignSnapshots, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log,
+	}, s.pools, s.keys, s.destroyer, s.guard)
+	s.guard.SetTrash(s.bin)
+	s.reclaimer = reclaim.New(reclaim.Config{ZFS: cfg.ZFS, Log: cfg.Log}, s.pools, s.publisher, s.destroyer, s.bin, s.guard)
+	s.snapshots = snapshot.New(snapshot.Config{ZFS: cfg.ZFS}, s.pools, s.destroyer, s.guard)
 	s.provisioner = provision.New(provision.Config{
 		ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Operation: cfg.Operation, Log: cfg.Log,
 		ResizeExport: s.publisher.ResizeExport,
 	}, s.pools, s.rules, s.keys, s.destroyer, s.bin, s.snapshots, s.guard)
 	s.registry = reassign.New(cfg.ZFS, s.pools, s.rules, s.publisher, s.destroyer, s.bin, s.provisioner)
 	s.exchanger = exchange.New(exchange.Config{ZFS: cfg.ZFS, Pools: s.pools, Publisher: s.publisher, Destroyer: s.destroyer, Bin: s.bin, Provisioner: s.provisioner})
-	s.advisor = offer.New(offer.Config{ZFS: cfg.ZFS, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Log: cfg.Log}, s.pools, s.publisher, s.bin)
+	s.advisor = offer.New(offer.Config{ZFS: cfg.ZFS, KMS: cfg.KMS, BackupTargets: cfg.BackupTargets, Log: cfg.Log}, s.pools, s.publisher, s.guard)
 	s.reverter = rollback.New(rollback.Config{Exporters: cfg.Exporters, Local: cfg.Local, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys)
-	s.scheduler = schedule.New(schedule.Config{ZFS: cfg.ZFS, Log: cfg.Log}, s.pools)
+	s.scheduler = schedule.New(schedule.Config{ZFS: cfg.ZFS, Room: s.guard, Log: cfg.Log}, s.pools)
 	s.observer = health.New(health.Config{Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host}, s.pools, s.keys, s.publisher)
 	s.reconciler = reconcile.New(reconcile.Config{
 		Exporters: cfg.Exporters, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, StaleAfter: cfg.StaleAfter,

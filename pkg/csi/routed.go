@@ -14,7 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/offer"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -58,7 +58,7 @@ func (s *Controller) addOffer(ctx context.Context, pool string) error {
 }
 
 // CreateBesideTrash calls CreateVolume. If bytes is positive, and the pool has that room only after an
-// eviction, the host changes nothing and the error is trash.ErrSpared.
+// eviction, the host changes nothing and the error is room.ErrSpared.
 func CreateBesideTrash(ctx context.Context, host csi.ControllerClient, req *csi.CreateVolumeRequest, bytes int64) (*csi.CreateVolumeResponse, error) {
 	if bytes > 0 {
 		ctx = metadata.AppendToOutgoingContext(ctx, spareKey, strconv.FormatInt(bytes, 10))
@@ -66,7 +66,7 @@ func CreateBesideTrash(ctx context.Context, host csi.ControllerClient, req *csi.
 	var trailer metadata.MD
 	response, err := host.CreateVolume(ctx, req, grpc.Trailer(&trailer))
 	if len(trailer.Get(sparedKey)) > 0 {
-		err = fault.New(fault.Unavailable, "%w: try again", trash.ErrSpared)
+		err = fault.New(fault.Unavailable, "%w: try again", room.ErrSpared)
 	}
 	return response, err
 }
@@ -81,8 +81,8 @@ func (s *Controller) besideTrash(ctx context.Context, pool string, create func()
 	if bytes <= 0 {
 		return fault.New(fault.Invalid, "the metadata %s is invalid: send a positive number of bytes", spareKey)
 	}
-	err := s.Volumes.Trash().Spare(ctx, pool, min(bytes, volume.MaxBytes), create)
-	if errors.Is(err, trash.ErrSpared) {
+	err := s.Volumes.Room().Spare(ctx, pool, min(bytes, volume.MaxBytes), create)
+	if errors.Is(err, room.ErrSpared) {
 		return cmp.Or(grpc.SetTrailer(ctx, metadata.Pairs(sparedKey, "true")), err)
 	}
 	return err

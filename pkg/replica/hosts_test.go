@@ -21,6 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/replica"
 	"github.com/tarn-csi/tarn/pkg/replica/peer"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -58,6 +59,8 @@ type host struct {
 	log       *logtest.Hook
 	// reimports counts the imports of the ZFS pool, and changesLeft the changes until the daemon is killed.
 	reimports, changesLeft atomic.Int64
+	// purpose is the room.Purpose of the last round.
+	purpose atomic.Int64
 	// stop ends the daemon.
 	stop func()
 
@@ -253,6 +256,15 @@ func (h *host) StoreFilesystemID(ctx context.Context, component string) error {
 }
 
 func (h *host) PinSnapshots(names []string) { h.pinned = names }
+
+func (h *host) TakeSnapshots(ctx context.Context, z room.Snapshotter, why room.Purpose, datasets []zfs.Dataset, name string) (map[string]error, error) {
+	h.purpose.Store(int64(why))
+	var names []string
+	for _, d := range datasets {
+		names = append(names, d.Name+"@"+name)
+	}
+	return z.SnapshotEach(ctx, names)
+}
 
 func (h *host) WithRoom(ctx context.Context, bytes int64, write func(context.Context) error) error {
 	if h.admit != nil {

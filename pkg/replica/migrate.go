@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/replica/send"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -101,6 +102,7 @@ func (m migration) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	k.sender.Purpose = room.ForRescue
 	k.sender.Restarts = new(send.Restarts) // roundAttempts is the limit
 	if err := m.converge(ctx, k); err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
 	"github.com/tarn-csi/tarn/pkg/replica/send"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -104,7 +105,7 @@ func (r Repairs) Restore(ctx context.Context, name string) error {
 			return err
 		}
 		sender := p.sender
-		sender.Only, sender.Restarts = r.pathOf(name), new(send.Restarts)
+		sender.Only, sender.Restarts, sender.Purpose = r.pathOf(name), new(send.Restarts), room.ForRescue
 		return p.copyOf(l).Return(ctx, sender.Only, identityOf(l.role.Generation, volume.NewUUID()), func() error {
 			back := returnLink{&link{p: p, host: active.host, own: own}}
 			result, err := sender.Round(ctx, back, l.parent, manifest.PairPrefix(own.ParentGUID, active.ParentGUID), new(send.Progress))

@@ -4,8 +4,10 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 )
 
 // spare makes a host refuse more than a number of bytes. asked returns the sizes of all requests.
@@ -62,4 +64,15 @@ func TestStandbySkipsOnlyTheStreamThatDoesNotFit(t *testing.T) {
 	b.admit = nil
 	a.sync()
 	b.wantData("large", data)
+}
+
+func TestOnlyAMigrationMayTakeAllSpaceForItsSnapshots(t *testing.T) {
+	a, _ := newFakeHosts(t)
+	a.create("share")
+	if a.sync(); room.Purpose(a.purpose.Load()) != room.ForStandby {
+		t.Errorf("a round has the purpose %d", a.purpose.Load())
+	}
+	if a.must(a.migrate(t.Context(), time.Hour)); room.Purpose(a.purpose.Load()) != room.ForRescue {
+		t.Errorf("a migration has the purpose %d", a.purpose.Load())
+	}
 }

@@ -21,10 +21,12 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/replica/peer"
 	"github.com/tarn-csi/tarn/pkg/replica/receive"
 	"github.com/tarn-csi/tarn/pkg/replica/send"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // ZFS is the part of zfs.Client that replication needs.
@@ -54,6 +56,9 @@ type Served interface {
 	StoreFilesystemID(ctx context.Context, component string) error
 	// PinSnapshots keeps scheduled snapshots from expiring, until its next call.
 	PinSnapshots(names []string)
+	// TakeSnapshots gives each dataset a snapshot with a short name, if the pool has room for it. It returns the failures
+	// by full name.
+	TakeSnapshots(ctx context.Context, z room.Snapshotter, why room.Purpose, datasets []zfs.Dataset, name string) (map[string]error, error)
 	// WithRoom calls write, which takes about the given bytes, or an unknown number for zero. It refuses or stops write
 	// with fault.Exhausted before the volumes that this host serves run out of space.
 	WithRoom(ctx context.Context, bytes int64, write func(context.Context) error) error
@@ -113,7 +118,8 @@ func New(cfg Config) *Service {
 		s.pools = append(s.pools, &Pool{
 			PoolConfig: c, cfg: cfg, log: cfg.Log.WithField("pool", c.Name),
 			sender: send.Sender{
-				ZFS: cfg.ZFS, Parent: c.Parent, StoreFilesystemID: c.Served.StoreFilesystemID, ShareKey: cfg.Keys.Share,
+				ZFS: cfg.ZFS, Parent: c.Parent, TakeSnapshots: c.Served.TakeSnapshots, Purpose: room.ForStandby,
+				StoreFilesystemID: c.Served.StoreFilesystemID, ShareKey: cfg.Keys.Share,
 				PinSnapshots: c.Served.PinSnapshots, Limiter: limiter, Restarts: new(send.Restarts), HasOneReceiver: len(cfg.Hosts) == 1,
 			},
 			sending: semaphore.NewWeighted(1), changing: semaphore.NewWeighted(exclusive),

@@ -79,11 +79,11 @@ var layers = [][]string{
 	// The parts of the controller.
 	{"pkg/controller/adopt", "pkg/controller/exchange", "pkg/controller/move", "pkg/controller/orphan", "pkg/controller/reassign", "pkg/controller/reconcile"},
 	{"pkg/controller/health", "pkg/controller/offer", "pkg/controller/provision", "pkg/controller/rollback", "pkg/controller/schedule"},
-	{"pkg/controller/room"},
 	{"pkg/controller/reclaim", "pkg/controller/snapshot"},
 	{"pkg/controller/trash"},
 	{"pkg/controller/destroy", "pkg/controller/publish"},
 	{"pkg/controller/access", "pkg/controller/choose", "pkg/controller/keyring"},
+	{"pkg/controller/room"},
 	{"pkg/controller/meter", "pkg/controller/pool"},
 	{"pkg/controller/index", "pkg/controller/listing", "pkg/controller/report"},
 	{"pkg/controller/record"},

@@ -12,7 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
@@ -166,5 +166,5 @@ func (z steppedZFS) Freeing(ctx context.Context, parent string) (int64, error) {
 		return 0, nil
 	}
 	d, err := z.ZFS.Get(ctx, parent)
-	return trash.Floor(d.Bytes("used")+d.Bytes("available")) - d.Bytes("available") - 1, err
+	return room.Floor(d.Bytes("used")+d.Bytes("available")) - d.Bytes("available") - 1, err
 }

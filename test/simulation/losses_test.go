@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/replica"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
@@ -170,7 +170,7 @@ func (s *site) migrate() {
 // pool's floor, which an eviction must restore.
 func (s *site) fillPools() {
 	s.releasePromises(isTemporary)
-	floor := trash.Floor(poolBytes)
+	floor := room.Floor(poolBytes)
 	for _, h := range s.hosts {
 		s.must(h.Reconcile(s.ctx())) // a pool takes longer to fill than the daemon does to measure its trash
 		name := s.newName("filler")

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,16 +13,18 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // backUpTogether saves the state that the volumes have at one instant.
 func (r *run) backUpTogether(ctx context.Context, items []*item) {
-	volumes := map[string]*record.Volume{}
+	req := room.SnapshotRequest{Purpose: room.ForBackup, Pool: r.Pool}
+	var names []string
 	for _, it := range items {
 		// Each snapshot has its own ID, because a slow upload keeps only its own.
 		it.snapshot = r.newTemporary(ctx, it.Volume)
-		volumes[it.snapshot.name] = it.Volume
+		req.Datasets, names = append(req.Datasets, it.Volume.Dataset), append(names, it.snapshot.name)
 	}
 	now := wholeSeconds(r.Now())
 	var failures map[string]error
@@ -35,13 +36,11 @@ func (r *run) backUpTogether(ctx context.Context, items []*item) {
 	resumeEvictions := r.Room.PauseEvictions(r.Pool)
 	if err == nil {
 		failures, err = op.Get(ctx, r.Pools.ChangeHistory("backup", r.Pool.Name), func(ctx context.Context) (map[string]error, error) {
-			admitted, refused, err := r.Room.AdmitSnapshots(ctx, r.Pool, volumes)
-			if err != nil || len(admitted) == 0 {
-				return refused, err
+			permit, err := r.Room.AdmitSnapshots(ctx, req)
+			if err != nil {
+				return nil, err
 			}
-			failures, err := r.ZFS.SnapshotEach(ctx, admitted)
-			maps.Copy(refused, failures)
-			return refused, err
+			return permit.TakeEach(ctx, r.ZFS, names)
 		})
 	}
 	if err == nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakebackup"
@@ -230,7 +230,7 @@ func TestAPoolBelowItsHeadroomRefusesToKeepACopy(t *testing.T) {
 	parent, err := h.Pool.Get(t.Context(), rig.Parent)
 	rig.Must(t, err)
 	total := parent.Bytes("used") + parent.Bytes("available")
-	h.Fill(rig.Sized(rig.Request("neighbour", volume.NFS), total, 0), parent.Bytes("available")-trash.Headroom(total)/2)
+	h.Fill(rig.Sized(rig.Request("neighbour", volume.NFS), total, 0), parent.Bytes("available")-room.Headroom(total)/2)
 	_, err = h.plan()
 	rig.WantKind(t, err, fault.Exhausted, "could not keep")
 	_, err = h.discard(confirmed)

@@ -94,7 +94,7 @@ func (s Service) Plan(ctx context.Context, req Request) (none Copy, _ error) {
 		return c, nil
 	}
 	return c, s.Volumes.Pools().Read("discard", id.Pool).Do(ctx, func(ctx context.Context) error {
-		return s.Volumes.Trash().CheckCanKeepCopy(ctx, s.Volumes.Pools().Find(id.Pool), v)
+		return s.Volumes.Room().CheckKeep(ctx, s.Volumes.Pools().Find(id.Pool), v.MayRebind())
 	})
 }
 

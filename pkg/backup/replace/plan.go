@@ -348,5 +348,5 @@ func (s Service) checkSpace(ctx context.Context, req Request, jobs []*job) error
 
 func (s Service) checkCanKeep(ctx context.Context, name string) error {
 	pools := s.Volumes.Pools()
-	return pools.Read("replace", name).Do(ctx, func(ctx context.Context) error { return s.Volumes.Trash().CheckCanKeep(ctx, pools.Find(name)) })
+	return pools.Read("replace", name).Do(ctx, func(ctx context.Context) error { return s.Volumes.Room().CheckKeep(ctx, pools.Find(name), true) })
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -115,13 +116,12 @@ func (h *Host) markUnwritten(ctx context.Context, p *pool.Pool, v *record.Volume
 	id, release := h.Scratch.Reserve(ctx, p)
 	var snapshots []string
 	err := h.Pools.ChangeHistory("restore", p.Name).Do(ctx, func(ctx context.Context) error {
-		// The snapshot of a thick volume briefly takes the space of its data again.
-		parent, err := h.ZFS.Get(ctx, p.Parent)
-		if err != nil || !v.Params.Thin && parent.Bytes("available") < 2*v.Dataset.Bytes("referenced") {
+		permit, err := h.Provisioner.Room().AdmitSnapshots(ctx, room.SnapshotRequest{Purpose: room.ForBackup, Pool: p, Datasets: []zfs.Dataset{v.Dataset}})
+		if err != nil || permit.Shortage(v.Dataset.Name) != nil {
 			return err
 		}
 		snapshots = []string{v.Dataset.Name + "@" + record.BackupPrefix + id}
-		failures, err := h.ZFS.SnapshotEach(ctx, snapshots)
+		failures, err := permit.TakeEach(ctx, h.ZFS, snapshots)
 		if err = cmp.Or(err, failures[snapshots[0]]); err != nil {
 			return err
 		}

@@ -271,7 +271,9 @@ func (a *adoption) needsCloneMove() bool {
 	return path.Dir(d.Name) != a.p.Parent && !a.p.CanMove(d) && !strings.HasPrefix(d.Name, d.EncryptionRoot()+"/")
 }
 
-func (a *adoption) cloneMove() cloneMove { return cloneMove{a.ad.cfg.ZFS, a.dataset.Name, a.to} }
+func (a *adoption) cloneMove() cloneMove {
+	return cloneMove{a.ad.cfg.ZFS, a.ad.guard, a.dataset.Name, a.to}
+}
 
 // findInterruptedMove returns the UUID of the volume that an earlier call has created with a
 // cloneMove, or "". It removes a clone that lost its properties in a power loss.

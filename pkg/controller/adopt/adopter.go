@@ -6,6 +6,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/export"
 )
 
@@ -31,9 +32,10 @@ type Adopter struct {
 	keys      *keyring.Keyring
 	publisher *publish.Publisher
 	destroyer *destroy.Destroyer
+	guard     *room.Guard
 }
 
 // New returns an Adopter.
-func New(cfg Config, pools *pool.Set, rules class.Rules, keys *keyring.Keyring, publisher *publish.Publisher, destroyer *destroy.Destroyer) *Adopter {
-	return &Adopter{cfg: cfg, pools: pools, rules: rules, keys: keys, publisher: publisher, destroyer: destroyer}
+func New(cfg Config, pools *pool.Set, rules class.Rules, keys *keyring.Keyring, publisher *publish.Publisher, destroyer *destroy.Destroyer, guard *room.Guard) *Adopter {
+	return &Adopter{cfg: cfg, pools: pools, rules: rules, keys: keys, publisher: publisher, destroyer: destroyer, guard: guard}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -20,6 +21,7 @@ const moveSnapshot = ".move"
 // destroys the old dataset. No data is copied, and the origin and its key stay as they are.
 type cloneMove struct {
 	zfs      pool.ZFS
+	guard    *room.Guard
 	from, to string
 }
 
@@ -63,7 +65,11 @@ func (m cloneMove) begin(ctx context.Context, d zfs.Dataset, settings []zfs.Sett
 	if err := m.zfs.Destroy(ctx, snapshot); err != nil && !errors.Is(err, zfs.ErrNotExist) {
 		return err
 	}
-	if err := m.zfs.Snapshot(ctx, zfs.SnapshotSpec{Names: []string{snapshot}}); err != nil {
+	permit, err := m.guard.AdmitSnapshots(ctx, room.SnapshotRequest{Purpose: room.ForImport, Datasets: []zfs.Dataset{d}})
+	if err != nil {
+		return err
+	}
+	if err := permit.Take(ctx, m.zfs, snapshot); err != nil {
 		return err
 	}
 	return m.zfs.Clone(ctx, snapshot, spec)

@@ -11,7 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -29,7 +29,7 @@ type Advisor struct {
 	cfg       Config
 	pools     *pool.Set
 	publisher *publish.Publisher
-	bin       *trash.Bin
+	guard     *room.Guard
 
 	// zones maps the name of a pool to its last recordedZone.
 	zones   sync.Map
@@ -37,8 +37,8 @@ type Advisor struct {
 }
 
 // New returns an Advisor.
-func New(cfg Config, pools *pool.Set, publisher *publish.Publisher, bin *trash.Bin) *Advisor {
-	return &Advisor{cfg: cfg, pools: pools, publisher: publisher, bin: bin}
+func New(cfg Config, pools *pool.Set, publisher *publish.Publisher, guard *room.Guard) *Advisor {
+	return &Advisor{cfg: cfg, pools: pools, publisher: publisher, guard: guard}
 }
 
 // Limits restricts the use of a pool's capacity. The zero value restricts nothing. Routers of other
@@ -70,7 +70,7 @@ func (a *Advisor) Limits(ctx context.Context, name string) (Limits, error) {
 	if err != nil {
 		return Limits{}, err
 	}
-	limits := Limits{TrashBytes: a.bin.KeptBytes(p), BackupTargets: append([]string{}, a.cfg.BackupTargets...)}
+	limits := Limits{TrashBytes: a.guard.KeptBytes(p), BackupTargets: append([]string{}, a.cfg.BackupTargets...)}
 	limits.LocalNodes, limits.LocalOnly = a.localNodes(p), a.publisher.IsLocalOnly()
 	switch _, unmountable := p.Mountpoint(""); {
 	case parent.ReadOnly:

@@ -8,7 +8,7 @@ import (
 
 // admit refuses a new volume whose reservation would evict a volume with rebind. A retry for an existing volume passes.
 func (c creation) admit(ctx context.Context, p *pool.Pool) (release func(), err error) {
-	release, err = c.bin.Admit(ctx, p, c.needs)
+	release, err = c.provisioner.guard.Admit(ctx, p, c.needs)
 	if err != nil && c.pools.DatasetExists(ctx, p.Dataset(c.id.Component)) {
 		return func() {}, nil
 	}

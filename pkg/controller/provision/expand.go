@@ -9,7 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -83,22 +83,22 @@ func (pr *Provisioner) checkGrowth(r *record.Volume, size volume.Range) error {
 // expandWithRoom calls expand, and evicts deleted volumes if the expansion needs their space.
 func (pr *Provisioner) expandWithRoom(ctx context.Context, r *record.Volume, parent zfs.Dataset, size volume.Range) (bytes int64, err error) {
 	id, p, first := r.ID, pr.pools.Find(r.ID.Pool), true
-	needs := func(ctx context.Context) (trash.SpaceNeeds, error) {
+	needs := func(ctx context.Context) (room.Needs, error) {
 		wanted, err := r.ExpandedSize(size)
 		if err != nil {
 			return nil, err
 		}
 		reserved, err := reservedBytes(ctx, pr.cfg.Host, p, r.Params, wanted)
-		return trash.SpaceNeeds{p: max(0, additionalSpace(r.Dataset, reserved))}, err
+		return room.Needs{p: max(0, additionalSpace(r.Dataset, reserved))}, err
 	}
-	err = pr.bin.WithRoom(ctx, func() (err error) {
+	err = pr.guard.WithRoom(ctx, func() (err error) {
 		if !first {
 			if r, parent, err = pr.loadWithParent(ctx, id); err != nil {
 				return err
 			}
 		}
 		first = false
-		release, err := pr.bin.Admit(ctx, p, needs)
+		release, err := pr.guard.Admit(ctx, p, needs)
 		if err != nil {
 			return err
 		}
@@ -129,9 +129,9 @@ func (pr *Provisioner) expand(ctx context.Context, r *record.Volume, parent zfs.
 	if len(list) == 0 {
 		return bytes, nil
 	}
-	if room, ok := availableSpace(r.Dataset, parent); ok && !r.Params.Thin && additionalSpace(r.Dataset, bytes) > room {
+	if free, ok := availableSpace(r.Dataset, parent); ok && !r.Params.Thin && additionalSpace(r.Dataset, bytes) > free {
 		return 0, fault.New(fault.Range, "cannot expand volume %s to %s: %w: the reservation needs %s more, but dataset %s has only %s left; free up space or request a smaller size",
-			r.ID, volume.Size(bytes), zfs.ErrNoSpace, volume.Size(additionalSpace(r.Dataset, bytes)), parent.Name, volume.Size(room))
+			r.ID, volume.Size(bytes), zfs.ErrNoSpace, volume.Size(additionalSpace(r.Dataset, bytes)), parent.Name, volume.Size(free))
 	}
 	if r.Dataset.Type() == zfs.Volume {
 		// A zvol stores its size in its encrypted data, so resizing needs the key.

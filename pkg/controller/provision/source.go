@@ -9,7 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -87,7 +87,7 @@ func (pr *Provisioner) loadOrigin(ctx context.Context, id sourceID, holdsLock bo
 		return &origin{
 			label: "volume " + id.volume.String(), pool: id.volume.Pool, dataset: rec.Dataset.Name, uuid: rec.UUID,
 			params: rec.Params, caps: rec.Request.Capabilities, bytes: rec.SizeBytes, claimed: rec.ClaimedBytes(), data: rec.Dataset.Bytes("referenced"),
-			unused: record.IsUnused(rec.Dataset), snapshotBytes: snapshot.NeededBytes(rec.Dataset),
+			unused: record.IsUnused(rec.Dataset), snapshotBytes: room.SnapshotBytes(rec.Dataset),
 		}, nil
 	}
 	n, err := pr.snapshots.Find(ctx, volume.SnapshotID{Volume: id.volume, Component: id.snapshot}, holdsLock)

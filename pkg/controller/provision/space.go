@@ -10,7 +10,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/room"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -29,10 +28,10 @@ func (d demand) copiedBytes() int64 {
 }
 
 // needs returns the most space that the creation takes from each pool at any moment.
-func (c creation) needs(ctx context.Context) (trash.SpaceNeeds, error) {
+func (c creation) needs(ctx context.Context) (room.Needs, error) {
 	d, p := c.attempt.demand, c.pools.Find(c.id.Pool)
 	reserved, err := reservedBytes(ctx, c.cfg.Host, p, d.params, d.bytes)
-	needs := trash.SpaceNeeds{p: reserved}
+	needs := room.Needs{p: reserved}
 	if d.source == nil {
 		return needs, err
 	}
@@ -67,7 +66,7 @@ func (c creation) runWithRoom(ctx context.Context) (v volume.Volume, err error) 
 		v, err = c.run(ctx)
 		return err
 	}
-	err = c.bin.WithRoom(ctx, func() error {
+	err = c.provisioner.guard.WithRoom(ctx, func() error {
 		err := run()
 		if !c.Params.Encrypted || !errors.Is(err, zfs.ErrNoSpace) {
 			return err

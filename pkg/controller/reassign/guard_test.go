@@ -8,7 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
@@ -115,7 +115,7 @@ func TestConcurrentRequestsShareTheRoom(t *testing.T) {
 	h := newSmallHost(t)
 	h.leave(205 * rig.MiB)
 	p := h.Pools().Find("tank")
-	release, err := h.Trash().Admit(context.Background(), p, trash.NeedsBytes(p, 100*rig.MiB))
+	release, err := h.Room().Admit(context.Background(), p, room.NeedsBytes(p, 100*rig.MiB))
 	rig.Must(t, err)
 	_, err = h.Create(t.Context(), thick("new", 100*rig.MiB))
 	rig.WantKind(t, err, fault.Exhausted)

@@ -8,7 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 )
 
 // Delete deletes a volume. It succeeds if the volume does not exist or was not created by
@@ -91,5 +91,5 @@ func (rc *Reclaimer) remove(ctx context.Context, p *pool.Pool, r *record.Volume)
 	if keep, known := r.Retention(); keep > 0 || !known || r.HasOpenImport() {
 		return rc.destroyer.RemoveDataset(ctx, p, r, rc.bin.Put)
 	}
-	return rc.bin.WithRoom(ctx, func() error { return rc.destroyer.RemoveDataset(ctx, p, r, rc.destroyer.DestroyOrHide) }, trash.NeedsBytes(p, 0))
+	return rc.guard.WithRoom(ctx, func() error { return rc.destroyer.RemoveDataset(ctx, p, r, rc.destroyer.DestroyOrHide) }, room.NeedsBytes(p, 0))
 }

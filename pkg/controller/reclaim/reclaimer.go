@@ -7,6 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/destroy"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 )
 
@@ -23,11 +24,12 @@ type Reclaimer struct {
 	publisher *publish.Publisher
 	destroyer *destroy.Destroyer
 	bin       *trash.Bin
+	guard     *room.Guard
 
 	logOnce op.LogOnce
 }
 
 // New returns a Reclaimer.
-func New(cfg Config, pools *pool.Set, publisher *publish.Publisher, destroyer *destroy.Destroyer, bin *trash.Bin) *Reclaimer {
-	return &Reclaimer{cfg: cfg, pools: pools, publisher: publisher, destroyer: destroyer, bin: bin}
+func New(cfg Config, pools *pool.Set, publisher *publish.Publisher, destroyer *destroy.Destroyer, bin *trash.Bin, guard *room.Guard) *Reclaimer {
+	return &Reclaimer{cfg: cfg, pools: pools, publisher: publisher, destroyer: destroyer, bin: bin, guard: guard}
 }

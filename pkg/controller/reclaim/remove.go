@@ -41,7 +41,7 @@ func (rc *Reclaimer) Remove(ctx context.Context, volumeID string, removal Remova
 			return rc.destroyer.DestroyOrHide(ctx, p, r)
 		}
 		if removal.IsKept {
-			if err := rc.bin.CheckCanKeepCopy(ctx, p, r); err != nil {
+			if err := rc.guard.CheckKeep(ctx, p, r.MayRebind()); err != nil {
 				return err
 			}
 			if err := rc.bin.PrepareToKeep(ctx, p); err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -96,7 +96,7 @@ func checkSize(_ context.Context, s state) (string, error) {
 // needs space next to the full reservation, as if a snapshot held it (dsl_dataset_rollback_check).
 // Destroying newer snapshots never frees less space than it adds to this need.
 func (rv *Reverter) checkSpace(ctx context.Context, s state) (string, error) {
-	needed := snapshot.NeededBytes(s.volume.Dataset)
+	needed := room.SnapshotBytes(s.volume.Dataset)
 	if needed <= 0 {
 		return "", nil
 	}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -16,7 +17,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -30,14 +30,24 @@ type Config struct {
 	Log       logrus.FieldLogger
 }
 
-// Guard shares the free space of all pools among jobs.
+// Guard shares the free space of all pools among Tarn's own uses.
 type Guard struct {
 	cfg   Config
 	pools *pool.Set
-	bin   *trash.Bin
+	trash Trash
+	// accounts never changes.
+	accounts map[*pool.Pool]*account
 	// ledgers is keyed by ZFS pool. The map never changes.
 	ledgers map[string]*ledger
 	logOnce op.LogOnce
+}
+
+// account has the running calls of one pool.
+type account struct {
+	// promised counts the bytes of the calls of Spare, and admitted those of the calls that Admit has allowed.
+	promised, admitted atomic.Int64
+	// canPeek is true if Measure last found the parent mounted, and with the same available space as its volumes.
+	canPeek atomic.Bool
 }
 
 // ledger has the jobs of one ZFS pool.
@@ -48,6 +58,8 @@ type ledger struct {
 	stops map[string]stop
 	// snapshots has its own mutex.
 	snapshots holdings
+	// pauses counts the operations during which no trash yields to the headroom.
+	pauses atomic.Int32
 }
 
 // stop describes a job that has run out of space.
@@ -59,10 +71,11 @@ type stop struct {
 // stopLifetime limits the memory of a stop, because a source can shrink.
 const stopLifetime = 24 * time.Hour
 
-// New returns a Guard.
-func New(cfg Config, pools *pool.Set, bin *trash.Bin) *Guard {
-	g := &Guard{cfg: cfg, pools: pools, bin: bin, ledgers: map[string]*ledger{}}
+// New returns a Guard, which is ready after SetTrash.
+func New(cfg Config, pools *pool.Set) *Guard {
+	g := &Guard{cfg: cfg, pools: pools, accounts: map[*pool.Pool]*account{}, ledgers: map[string]*ledger{}}
 	for _, p := range pools.All() {
+		g.accounts[p] = &account{}
 		g.ledgers[zfs.PoolOf(p.Parent)] = &ledger{stops: map[string]stop{}, snapshots: holdings{bytes: map[string]int64{}}}
 	}
 	return g
@@ -93,7 +106,7 @@ func (j Job) top() string {
 
 // reading is the state of a ZFS pool and its jobs.
 type reading struct {
-	space
+	Space
 	// taken is the space that the jobs have. promised and most add up their Bytes and MostBytes.
 	taken, promised, most int64
 	isUnbounded           bool
@@ -107,7 +120,7 @@ func (r reading) isTight() bool { return r.isUnbounded || r.left()/4 < r.most }
 
 // read measures the pool of l with all its jobs. The caller must hold the ledger's mutex.
 func (l *Lease) read(ctx context.Context) (r reading, err error) {
-	if r.space, err = l.guard.readSpace(ctx, l.job.Pool, l.job.top()); err != nil {
+	if r.Space, err = l.guard.readSpace(ctx, l.job.Pool, l.job.top()); err != nil {
 		return r, err
 	}
 	leases := l.ledger.leases
@@ -155,7 +168,7 @@ func (l *Lease) admit(ctx context.Context, plannedBytes int64) (reading, error) 
 	}
 	r.available -= plannedBytes
 	if r.isTight() || needed > r.left() {
-		if l.isVacant, err = l.guard.isVacant(ctx, l.job.Pool, r.space); err != nil {
+		if l.isVacant, err = l.guard.isVacant(ctx, l.job.Pool, r.Space); err != nil {
 			return r, err
 		} else if l.isVacant {
 			r.total = 0
@@ -168,7 +181,7 @@ func (l *Lease) admit(ctx context.Context, plannedBytes int64) (reading, error) 
 	}
 	no := &refusal{shortfall: max(needed, 1) - spare}
 	if enough > 0 {
-		no.wanted = enough + others + plannedBytes - r.taken + r.floor()
+		no.wanted = enough + others + plannedBytes - r.taken + r.jobLimit()
 	}
 	if no.text = fmt.Sprintf("pool %q can spare only %s", l.job.Pool.Name, rounded(spare)); needed > 0 {
 		no.text = amount + ", but " + no.text
@@ -182,15 +195,15 @@ func (l *Lease) admit(ctx context.Context, plannedBytes int64) (reading, error) 
 func rounded(bytes int64) string { return volume.Size(max(bytes, 0)).Rounded() }
 
 // advice ends each error. It names the trash, which no job of unknown size may empty.
-func advice(p *pool.Pool) string {
-	if trash.HasVolumes(p) {
+func (g *Guard) advice(p *pool.Pool) string {
+	if g.hasTrash(p) {
 		return "free up space or run `tarn trash empty`"
 	}
 	return "free up space"
 }
 
-func exhausted(p *pool.Pool, why error) error {
-	return fault.New(fault.Exhausted, "%v: %s", why, advice(p))
+func (g *Guard) exhausted(p *pool.Pool, why error) error {
+	return fault.New(fault.Exhausted, "%v: %s", why, g.advice(p))
 }
 
 var freeingBackoff = retry.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
@@ -201,15 +214,15 @@ func (g *Guard) Begin(ctx context.Context, job Job) (context.Context, *Lease, er
 	l := g.newLease(job)
 	l.ctx, l.cancel = context.WithCancelCause(ctx)
 	var no *refusal
-	err := g.bin.WithRoom(ctx, func() error {
+	err := g.WithRoom(ctx, func() error {
 		err := l.enterOnceFreed(ctx)
 		if errors.As(err, &no) && no.wanted > 0 && !job.isBeside {
 			return errors.Join(err, zfs.ErrNoSpace)
 		}
 		return err
-	}, func(context.Context) (trash.SpaceNeeds, error) { return trash.SpaceNeeds{job.Pool: no.wanted}, nil })
+	}, func(context.Context) (Needs, error) { return Needs{job.Pool: no.wanted}, nil })
 	if errors.As(err, &no) {
-		err = exhausted(job.Pool, no)
+		err = g.exhausted(job.Pool, no)
 	}
 	if err != nil {
 		l.cancel(err)
@@ -263,11 +276,11 @@ func (g *Guard) Check(ctx context.Context, job Job, plan *Plan) error {
 		fits := false
 		if err = nil; no.wanted > 0 {
 			fits, err = op.Get(ctx, g.runner(), func(ctx context.Context) (bool, error) {
-				return g.bin.CouldFit(ctx, trash.SpaceNeeds{job.Pool: no.wanted})
+				return g.couldFit(ctx, Needs{job.Pool: no.wanted})
 			})
 		}
 		if err == nil && !fits {
-			return exhausted(job.Pool, no)
+			return g.exhausted(job.Pool, no)
 		}
 	}
 	if err != nil {

@@ -14,7 +14,7 @@ const (
 	// pollInterval applies where only the writes of pods can come too fast.
 	pollInterval = time.Second
 	// fastInterval applies to jobs that no quota limits. Near the end of its space, ZFS accepts only a small part of
-	// the rest in each transaction group (dsl_dir_tempreserve_impl), so the floor lasts for several of them.
+	// the rest in each transaction group (dsl_dir_tempreserve_impl), so the space that jobs leave lasts for several of them.
 	fastInterval = 50 * time.Millisecond
 )
 
@@ -161,7 +161,7 @@ func (l *Lease) stop(r reading) {
 	if l.stopped != nil {
 		return
 	}
-	l.stopped = exhausted(l.job.Pool, fmt.Errorf("it was stopped after %s, because pool %q has only %s of space left", rounded(l.taken), l.job.Pool.Name, rounded(r.available)))
+	l.stopped = l.guard.exhausted(l.job.Pool, fmt.Errorf("it was stopped after %s, because pool %q has only %s of space left", rounded(l.taken), l.job.Pool.Name, rounded(r.available)))
 	if l.job.Key != "" {
 		l.ledger.stops[l.job.Key] = stop{max(l.taken, l.ledger.stops[l.job.Key].takenBytes), time.Now()}
 	}

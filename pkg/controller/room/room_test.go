@@ -26,7 +26,7 @@ const (
 	neighbour = rig.Parent + "/neighbour"
 )
 
-// host has a pool of 1000 MiB, so the headroom is 100 MiB, the floor 50 MiB and the bottom 20 MiB.
+// host has a pool of 1000 MiB, so the headroom is 100 MiB, the limit of jobs 50 MiB and the bottom 20 MiB.
 type host struct{ *rig.Env }
 
 func emptyHost(t *testing.T, change ...func(*controller.Config)) host {
@@ -285,8 +285,8 @@ func TestVolumeWithRebindStaysInTheTrash(t *testing.T) {
 
 	thick := h.thick("thick", 3*mib)
 	h.leaveFree(12 * mib)
-	if admitted, _, err := h.Room().AdmitSnapshots(t.Context(), h.tank(), map[string]*record.Volume{"thick@s": thick}); len(admitted) > 0 || err != nil {
-		t.Errorf("admitted %q: %v", admitted, err)
+	if h.admit(room.ForBackup, thick.Dataset).Shortage(thick.Dataset.Name) == nil {
+		t.Error("the snapshot was admitted")
 	}
 }
 
@@ -341,16 +341,6 @@ func (h host) thick(name string, bytes int64) *record.Volume {
 	_, v, err := h.Pools().Load(h.T.Context(), volume.ID{Pool: "tank", Component: name}, pool.AnyState)
 	rig.Must(h.T, err)
 	return v
-}
-
-func TestSnapshotsOfThickVolumesLeaveTheFloor(t *testing.T) {
-	h := newHost(t, 420*mib)
-	admitted, refused, err := h.Room().AdmitSnapshots(t.Context(), h.tank(), map[string]*record.Volume{
-		"a@s": h.thick("a", 100*mib), "b@s": h.thick("b", 100*mib), "thin@s": {},
-	})
-	if fmt.Sprint(admitted) != "[a@s thin@s]" || !errors.Is(refused["b@s"], zfs.ErrNoSpace) || err != nil {
-		t.Errorf("admitted %q and refused %v: %v", admitted, refused, err)
-	}
 }
 
 func TestSnapshotIsGivenUpOnlyIfThatHelps(t *testing.T) {

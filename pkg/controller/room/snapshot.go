@@ -4,159 +4,204 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
+	"path"
 	"slices"
-	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// AdmitSnapshots takes the volumes by the names of their future snapshots. It returns the snapshots that fit, and
-// zfs.ErrNoSpace for each of the others. Only the snapshot of a thick volume takes space at once.
-func (g *Guard) AdmitSnapshots(ctx context.Context, p *pool.Pool, volumes map[string]*record.Volume) (admitted []string, refused map[string]error, err error) {
-	refused = map[string]error{}
-	var room *space
-	var taken int64
-	for _, name := range slices.Sorted(maps.Keys(volumes)) {
-		var needed int64
-		if d := volumes[name].Dataset; d.Bytes("refreservation") > 0 {
-			if d, err = g.lookup(ctx, d.Name); err != nil && !isMissing(err) {
-				return nil, nil, wrapRead(p, err)
-			}
-			needed = snapshot.NeededBytes(d)
+// Purpose is the reason for a snapshot that Tarn takes by itself. It decides how much free space must remain.
+type Purpose int
+
+// Only a schedule and a savepoint can be refused the snapshot of a thin volume, which takes no space at first.
+const (
+	// ForSchedule leaves the headroom, so that the snapshots never evict the trash.
+	ForSchedule Purpose = iota
+	// ForSavepoint leaves the floor. The snapshot of a thick volume leaves the headroom and SnapshotRequest.LaterBytes.
+	ForSavepoint
+	// ForImport leaves the headroom, or three quarters of the free space. Its dataset can be outside all pools.
+	ForImport
+	// ForBackup leaves half of the headroom, or three quarters of the free space.
+	ForBackup
+	// ForStandby leaves twice the floor, or three quarters of the free space.
+	ForStandby
+	// ForRescue takes all that ZFS allows, because a migration is the way out of a full pool, and because the standby
+	// may have the only copy of a volume.
+	ForRescue
+)
+
+// SnapshotBytes returns the space that a new snapshot takes from the pool. A thick volume must
+// reserve the data that it starts to share a second time (dsl_dataset_snapshot_reserve_space).
+func SnapshotBytes(d zfs.Dataset) int64 {
+	return max(0, d.Bytes("refreservation")-d.Bytes("usedbyrefreservation"))
+}
+
+// SnapshotRequest holds the arguments of AdmitSnapshots.
+type SnapshotRequest struct {
+	Purpose Purpose
+	// Pool is nil for ForImport.
+	Pool *pool.Pool
+	// Datasets get the space in their order. They need only their names and their refreservation.
+	Datasets []zfs.Dataset
+	// Timeline belongs to ForSchedule, which runs no command. It is the result of zfs.Client.Timeline with Datasets.
+	Timeline []zfs.Dataset
+	// LaterBytes is the space that must remain for reservations that follow a savepoint.
+	LaterBytes int64
+}
+
+// Shortage is the reason for a refused snapshot. It wraps zfs.ErrNoSpace.
+type Shortage struct {
+	// NeededBytes is the space that the snapshot takes, and SpareBytes is the most that it may take.
+	NeededBytes, SpareBytes int64
+	// FreeBytes is the pool's free space.
+	FreeBytes int64
+}
+
+// WantedBytes returns the free space that the snapshot needs, if its Purpose leaves a fixed level.
+func (s *Shortage) WantedBytes() int64 { return s.FreeBytes + s.NeededBytes - s.SpareBytes }
+
+func (s *Shortage) Error() string {
+	return fmt.Sprintf("the snapshot needs %s, but the pool can spare only %s", rounded(s.NeededBytes), rounded(s.SpareBytes))
+}
+
+func (s *Shortage) Unwrap() error { return zfs.ErrNoSpace }
+
+// Permit allows one snapshot of each dataset that AdmitSnapshots has accepted.
+type Permit struct {
+	// shortages is keyed by dataset, and has nil for an accepted one.
+	shortages map[string]*Shortage
+}
+
+// AdmitSnapshots decides which datasets can get a snapshot. It changes nothing.
+func (g *Guard) AdmitSnapshots(ctx context.Context, req SnapshotRequest) (Permit, error) {
+	permit := Permit{map[string]*Shortage{}}
+	var left *Shortage
+	for _, d := range req.Datasets {
+		permit.shortages[d.Name] = nil
+		needed, err := g.neededBytes(ctx, req, d)
+		if err != nil {
+			return Permit{}, err
 		}
-		if needed > 0 && room == nil {
-			s, err := g.readSpace(ctx, p, p.Parent)
-			if err != nil {
-				return nil, nil, err
-			}
-			room = &s
+		if needed == 0 && req.Purpose != ForSchedule && req.Purpose != ForSavepoint {
+			continue
 		}
-		if needed > 0 && taken+needed > g.snapshotAllowance(p, *room, 0) {
-			refused[name] = fmt.Errorf("the snapshot needs %s: %w", rounded(needed), zfs.ErrNoSpace)
+		if left == nil {
+			left = &Shortage{}
+			if left.FreeBytes, left.SpareBytes, err = g.spareFor(ctx, req, d.Name, needed); err != nil {
+				return Permit{}, err
+			}
+		}
+		if needed > left.SpareBytes {
+			permit.shortages[d.Name] = &Shortage{needed, left.SpareBytes, left.FreeBytes}
 		} else {
-			admitted, taken = append(admitted, name), taken+needed
+			left.FreeBytes, left.SpareBytes = left.FreeBytes-needed, left.SpareBytes-needed
 		}
 	}
-	return admitted, refused, nil
+	return permit, nil
+}
+
+// neededBytes reads a thick dataset again, because each write changes its needs.
+func (g *Guard) neededBytes(ctx context.Context, req SnapshotRequest, d zfs.Dataset) (int64, error) {
+	reserved := d.Bytes("refreservation")
+	if reserved == 0 || req.Timeline != nil {
+		return SnapshotBytes(d), nil
+	}
+	now, err := g.spaceOf(ctx, d.Name)
+	if isMissing(err) {
+		return 0, nil
+	}
+	return max(0, reserved-now.UsedByRefreservationBytes), pool.WrapError(err, "read the space of %s", d.Name)
+}
+
+// spareFor returns the free space, and the part that the snapshots of a request may take. The first of them that
+// matters is that of dataset, and takes neededBytes.
+func (g *Guard) spareFor(ctx context.Context, req SnapshotRequest, dataset string, neededBytes int64) (free, spare int64, err error) {
+	var s Space
+	switch p := req.Pool; req.Purpose {
+	case ForSchedule:
+		s = spaceIn(p, req.Timeline)
+		spare = s.available - s.headroom()
+	case ForSavepoint:
+		s, err = g.Measure(ctx, p)
+		if spare = s.expected() - s.floor(); neededBytes > 0 {
+			spare = s.expected() - s.headroom() - req.LaterBytes
+		}
+	case ForImport:
+		s, err = g.readBelow(ctx, path.Dir(dataset))
+		spare = max(s.available-s.headroom(), s.available/4)
+	case ForBackup:
+		s, err = g.readSpace(ctx, p, p.Parent)
+		spare = g.snapshotAllowance(p, s, 0)
+	case ForStandby:
+		s, err = g.readParent(ctx, p)
+		spare = max(s.available-s.bottom(), s.available/4)
+	case ForRescue:
+		spare = math.MaxInt64
+	}
+	return s.expected(), spare, err
 }
 
 // snapshotAllowance has no bottom, because the volumes of a full pool still need their backups. It only keeps a
 // snapshot from taking the pool to the level at which the trash evicts a volume with rebind or its snapshot.
-func (g *Guard) snapshotAllowance(p *pool.Pool, s space, heldBytes int64) int64 {
+func (g *Guard) snapshotAllowance(p *pool.Pool, s Space, heldBytes int64) int64 {
 	free := s.available + heldBytes
-	if level := trash.Floor(s.total); free > level && (g.bin.NeedsFloor(p) || slices.ContainsFunc(g.sharing(p.Parent), trash.HasVolumes)) {
-		free -= level
+	if free > s.floor() && (g.trash.NeedsFloor(p) || slices.ContainsFunc(g.sharing(p.Parent), g.hasTrash)) {
+		free -= s.floor()
 	}
 	return max(s.allowance(heldBytes), free/4)
 }
 
-// WatchSnapshot returns a context that ends with the cause fault.Exhausted if the temporary snapshots of a ZFS pool
-// hold space that the volumes need, and this one is among the largest. The caller must destroy the snapshot before
-// it calls end.
-func (g *Guard) WatchSnapshot(ctx context.Context, p *pool.Pool, name string) (_ context.Context, end func()) {
-	w := &snapshotWatch{guard: g, pool: p, name: name, all: &g.ledgerOf(p).snapshots}
-	ctx, w.cancel = context.WithCancelCause(ctx)
-	g.logPoll(p.Name, w.poll(ctx)) // the trash must not yield to a thick volume's snapshot meanwhile
-	endWatch := g.watch(ctx, p.Name, pollInterval, w.poll)
-	return ctx, func() {
-		endWatch()
-		w.cancel(nil)
-		if sum, _ := w.all.set(name, 0); sum == 0 {
-			w.pauseEvictions(false)
-		}
-	}
-}
+// Shortage returns the reason why a dataset is refused, or nil.
+func (p Permit) Shortage(dataset string) *Shortage { return p.shortages[dataset] }
 
-// holdings has the space that the temporary snapshots of a ZFS pool hold.
-type holdings struct {
-	mu    sync.Mutex
-	bytes map[string]int64
-	// resumeEvictions is nil unless evictions are paused.
-	resumeEvictions func()
-}
-
-// set stores the bytes of one snapshot, and returns the sum and the number of all that hold any.
-func (h *holdings) set(name string, bytes int64) (sum, count int64) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.bytes[name] = bytes; bytes == 0 {
-		delete(h.bytes, name)
-	}
-	for _, n := range h.bytes {
-		sum += n
-	}
-	return sum, int64(len(h.bytes))
-}
-
-type snapshotWatch struct {
-	guard  *Guard
-	pool   *pool.Pool
-	name   string
-	all    *holdings
-	cancel context.CancelCauseFunc
-	// last and held are from the last reading.
-	last space
-	held int64
-}
-
-func (w *snapshotWatch) pauseEvictions(isWanted bool) {
-	h := w.all
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if isWanted && h.resumeEvictions == nil {
-		h.resumeEvictions = w.guard.PauseEvictions(w.pool)
-	} else if !isWanted && h.resumeEvictions != nil {
-		h.resumeEvictions()
-		h.resumeEvictions = nil
-	}
-}
-
-func (w *snapshotWatch) poll(ctx context.Context) error {
-	g, p := w.guard, w.pool
-	available, err := g.available(ctx, p, p.Parent)
-	if err != nil {
-		return err
-	}
-	usedBytes, availableBytes := p.Usage()
-	if available > 2*trash.Headroom(max(w.last.total, usedBytes+availableBytes)) {
-		return nil
-	}
-	if change := available - w.last.available; max(change, -change) >= w.last.step() {
-		held, err := w.heldBytes(ctx)
-		var room space
-		if err == nil {
-			room, err = g.readSpace(ctx, p, p.Parent)
-		}
-		if err != nil {
-			w.pauseEvictions(false)
-			return err
-		}
-		w.last, w.held = room, held
-	}
-	sum, count := w.all.set(w.name, w.held)
-	// The trash need not yield while the pool lacks its headroom only because of the snapshots.
-	w.pauseEvictions(sum > 0 && w.last.available+sum >= w.last.headroom())
-	if sum > g.snapshotAllowance(p, w.last, sum) && w.held*count >= sum {
-		w.cancel(exhausted(p, fmt.Errorf("it was stopped, because its snapshot holds %s and pool %q has only %s of space left", rounded(w.held), p.Name, rounded(w.last.available))))
+func (p Permit) check(snapshot string) error {
+	dataset, _, _ := zfs.CutSnapshot(snapshot)
+	shortage, isKnown := p.shortages[dataset]
+	switch {
+	case !isKnown:
+		return fmt.Errorf("cannot take the snapshot %s: its space was not requested", snapshot)
+	case shortage != nil:
+		return shortage
 	}
 	return nil
 }
 
-// heldBytes returns the space that the pool gets back with the snapshot.
-func (w *snapshotWatch) heldBytes(ctx context.Context) (int64, error) {
-	dataset, _, _ := zfs.CutSnapshot(w.name)
-	d, err := w.guard.lookup(ctx, dataset)
-	var s zfs.Dataset
-	if err == nil {
-		s, err = w.guard.get(ctx, w.name)
+// Snapshotter takes snapshots. Package zfs documents the method.
+type Snapshotter interface {
+	SnapshotEach(ctx context.Context, snapshots []string) (map[string]error, error)
+}
+
+// TakeEach takes the accepted snapshots at one instant. It returns the failures by name, with a *Shortage for each
+// refused snapshot.
+func (p Permit) TakeEach(ctx context.Context, z Snapshotter, snapshots []string) (map[string]error, error) {
+	failures := map[string]error{}
+	var accepted []string
+	for _, name := range snapshots {
+		if refusal := p.check(name); refusal != nil {
+			failures[name] = refusal
+		} else {
+			accepted = append(accepted, name)
+		}
 	}
-	if isMissing(err) {
-		return 0, nil
+	if len(accepted) == 0 {
+		return failures, nil
 	}
-	// A thick volume has reserved the snapshot's new data a second time.
-	return max(s.Bytes("used"), min(d.Bytes("refreservation"), s.Bytes("written"))), wrapRead(w.pool, err)
+	others, err := z.SnapshotEach(ctx, accepted)
+	maps.Copy(failures, others)
+	return failures, err
+}
+
+// SingleSnapshotter takes a snapshot. Package zfs documents the method.
+type SingleSnapshotter interface {
+	Snapshot(ctx context.Context, s zfs.SnapshotSpec) error
+}
+
+// Take takes one snapshot, or returns a *Shortage.
+func (p Permit) Take(ctx context.Context, z SingleSnapshotter, snapshot string) error {
+	if err := p.check(snapshot); err != nil {
+		return err
+	}
+	return z.Snapshot(ctx, zfs.SnapshotSpec{Names: []string{snapshot}})
 }

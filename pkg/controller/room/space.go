@@ -9,36 +9,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
-
-// space is the free space below a dataset.
-type space struct {
-	// total is the size on which the headroom depends. It is zero in a vacant pool.
-	available, total int64
-	// isShared is false if a quota keeps the jobs from filling the ZFS pool.
-	isShared bool
-}
-
-func (s space) headroom() int64 { return trash.Headroom(s.total) }
-
-// floor returns the free space that jobs leave to the volumes.
-func (s space) floor() int64 { return s.headroom() / 2 }
-
-// bottom returns the free space that even small jobs leave. It is twice the level at which the trash evicts
-// a volume with rebind.
-func (s space) bottom() int64 { return 2 * trash.Floor(s.total) }
-
-// allowance returns the bytes that jobs may take in all, including those that they have taken. Below the floor,
-// they still get a quarter of the space above the bottom, so that a small job can run in a crowded pool.
-func (s space) allowance(takenBytes int64) int64 {
-	free := s.available + takenBytes
-	return max(0, free-s.floor(), (free-s.bottom())/4)
-}
-
-// step returns the change of the free space that justifies another reading, and a new quota.
-func (s space) step() int64 { return min(s.available, s.floor()) / 16 }
 
 // runner belongs to no pool, because a drain must not keep a lease from removing its quota.
 func (g *Guard) runner() op.Runner {
@@ -77,22 +49,58 @@ func (g *Guard) available(ctx context.Context, p *pool.Pool, top string) (int64,
 	return d.AvailableBytes - d.UsedByRefreservationBytes, wrapRead(p, err)
 }
 
-func (g *Guard) readSpace(ctx context.Context, p *pool.Pool, top string) (space, error) {
+// readParent is like Measure, but omits the bytes that ZFS is still freeing, and normally starts no process.
+func (g *Guard) readParent(ctx context.Context, p *pool.Pool) (Space, error) {
+	available, err := g.available(ctx, p, p.Parent)
+	if err != nil {
+		return Space{}, err
+	}
+	d, err := g.spaceOf(ctx, p.Parent)
+	return Space{available: available, total: d.UsedBytes + available}, wrapRead(p, err)
+}
+
+// spaceIn is like readParent for the result of zfs.Client.Timeline.
+func spaceIn(p *pool.Pool, timeline []zfs.Dataset) Space {
+	var parent, child zfs.Dataset
+	for _, d := range timeline {
+		switch d.Name {
+		case p.Parent:
+			parent = d
+		case p.Dataset(record.TombstoneDir):
+			child = d
+		}
+	}
+	// A refquota or refreservation of the parent changes its own free space, but not that of a child.
+	if child.Name == "" {
+		child = parent
+	}
+	return Space{available: child.Bytes("available"), total: parent.Bytes("used") + child.Bytes("available")}
+}
+
+// readBelow is like readParent for a filesystem that need not belong to a pool.
+func (g *Guard) readBelow(ctx context.Context, filesystem string) (Space, error) {
+	d, err := g.spaceOf(ctx, filesystem)
+	available := d.AvailableBytes - d.UsedByRefreservationBytes
+	return Space{available: available, total: d.UsedBytes + available}, pool.WrapError(err, "read the free space of %s", filesystem)
+}
+
+// readSpace returns the space for the jobs below top. It normally starts no process.
+func (g *Guard) readSpace(ctx context.Context, p *pool.Pool, top string) (Space, error) {
 	available, err := g.available(ctx, p, top)
 	if err != nil {
-		return space{}, err
+		return Space{}, err
 	}
 	// Unless a quota sets a much lower limit, a job takes its space from all users of the ZFS pool.
 	root, err := g.spaceOf(ctx, zfs.PoolOf(top))
 	if err != nil {
-		return space{}, wrapRead(p, err)
+		return Space{}, wrapRead(p, err)
 	}
 	isShared := root.RefquotaBytes > 0 || root.AvailableBytes/2 <= available
 	d := root
 	if !isShared || root.RefquotaBytes > 0 {
 		d, err = g.spaceOf(ctx, top)
 	}
-	return space{available, d.UsedBytes + available, isShared}, wrapRead(p, err)
+	return Space{available: available, total: d.UsedBytes + available, isShared: isShared}, wrapRead(p, err)
 }
 
 func wrapRead(p *pool.Pool, err error) error {
@@ -109,19 +117,6 @@ func (g *Guard) sharing(dataset string) (list []*pool.Pool) {
 	return list
 }
 
-// PauseEvictions pauses the trash of each pool that shares its space with p. resume must be called once.
-func (g *Guard) PauseEvictions(p *pool.Pool) (resume func()) {
-	var resumes []func()
-	for _, q := range g.sharing(p.Parent) {
-		resumes = append(resumes, g.bin.PauseEvictions(q))
-	}
-	return func() {
-		for _, resume := range resumes {
-			resume()
-		}
-	}
-}
-
 // isInUse reports whether the ZFS pool of p has a published or a deleted volume. It runs no command.
 func (g *Guard) isInUse(p *pool.Pool) bool {
 	published := g.pools.Publications().To(func(string) bool { return true })
@@ -131,7 +126,7 @@ func (g *Guard) isInUse(p *pool.Pool) bool {
 				return true
 			}
 		}
-		if trash.HasVolumes(q) {
+		if g.hasTrash(q) {
 			return true
 		}
 	}
@@ -140,7 +135,7 @@ func (g *Guard) isInUse(p *pool.Pool) bool {
 
 // isVacant reports whether the ZFS pool of p has only restored volumes that are not in use. Such a pool needs no
 // floor, so a new host can get back all that a full one had.
-func (g *Guard) isVacant(ctx context.Context, p *pool.Pool, s space) (bool, error) {
+func (g *Guard) isVacant(ctx context.Context, p *pool.Pool, s Space) (bool, error) {
 	if g.isInUse(p) {
 		return false, nil
 	}

@@ -10,8 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -38,39 +37,28 @@ func (ps pass) run(ctx context.Context, due []*record.Volume) error {
 			volumes = append(volumes, &s)
 		}
 	}
-	// A refquota or refreservation of the parent changes its own free space, but not that of a child.
-	child, exists := all[ps.pool.Dataset(record.TombstoneDir)]
-	if !exists {
-		child = all[ps.pool.Parent]
-	}
-	available := child.Bytes("available")
-	ps.take(ctx, ps.admit(volumes, available, trash.Headroom(all[ps.pool.Parent].Bytes("used")+available), remedy(all)))
+	ps.take(ctx, timeline, slices.DeleteFunc(slices.Clone(volumes), func(s *series) bool { return !s.needsSnapshot(ps.now) }), remedy(all))
 	// Only existing snapshots count, so a failure expires nothing. A shorter rule still frees a full pool.
 	ps.expire(ctx, volumes)
 	return nil
 }
 
-// admit returns the volumes whose snapshots are needed and leave the headroom free. Less room would evict the trash.
-func (ps pass) admit(volumes []*series, availableBytes, headroomBytes int64, remedy string) (admitted []*series) {
-	for _, s := range volumes {
-		switch needed := max(snapshot.NeededBytes(s.Dataset), 0); {
-		case !s.needsSnapshot(ps.now):
-		case availableBytes-needed < headroomBytes:
-			ps.failures[s.Name] = fmt.Errorf("a snapshot needs %s of free space in the pool: %s", volume.Size(headroomBytes+needed).Rounded(), remedy)
-		default:
-			admitted, availableBytes = append(admitted, s), availableBytes-needed
+// take adds remedy to the failure of each snapshot for which the pool has no room.
+func (ps pass) take(ctx context.Context, timeline []zfs.Dataset, volumes []*series, remedy string) {
+	req, names := room.SnapshotRequest{Purpose: room.ForSchedule, Pool: ps.pool, Timeline: timeline}, make([]string, len(volumes))
+	for i, s := range volumes {
+		req.Datasets, names[i] = append(req.Datasets, s.Dataset), s.snapshotAt(ps.now)
+	}
+	var refusals map[string]error
+	permit, err := ps.Room.AdmitSnapshots(ctx, req)
+	if err == nil {
+		refusals, err = permit.TakeEach(ctx, ps.ZFS, names)
+	}
+	for i, s := range volumes {
+		if shortage := permit.Shortage(s.Name); shortage != nil {
+			ps.failures[s.Name] = fmt.Errorf("a snapshot needs %s of free space in the pool: %s", volume.Size(shortage.WantedBytes()).Rounded(), remedy)
+			continue
 		}
-	}
-	return admitted
-}
-
-func (ps pass) take(ctx context.Context, volumes []*series) {
-	names := make([]string, len(volumes))
-	for i, s := range volumes {
-		names[i] = s.snapshotAt(ps.now)
-	}
-	refusals, err := ps.ZFS.SnapshotEach(ctx, names)
-	for i, s := range volumes {
 		if failure := cmp.Or(err, refusals[names[i]]); failure != nil {
 			ps.fail("take", names[i], failure)
 			continue

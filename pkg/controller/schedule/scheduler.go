@@ -14,6 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/retention"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -27,8 +28,9 @@ const (
 
 // Config holds the dependencies of a Scheduler.
 type Config struct {
-	ZFS pool.Snapshots
-	Log logrus.FieldLogger
+	ZFS  pool.Snapshots
+	Room *room.Guard
+	Log  logrus.FieldLogger
 }
 
 // Scheduler runs the schedules of all pools.

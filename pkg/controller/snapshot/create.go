@@ -13,7 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -100,7 +100,7 @@ func (s *Store) takeSnapshot(ctx context.Context, id volume.SnapshotID, name str
 	}
 	full := rec.Dataset.Name + "@" + id.Component
 	spec := zfs.SnapshotSpec{Names: []string{full}, Properties: marks}
-	err = s.snapshotWithRoom(ctx, p, spec, NeededBytes(rec.Dataset))
+	err = s.snapshotWithRoom(ctx, p, spec, room.SnapshotBytes(rec.Dataset))
 	if errors.Is(err, zfs.ErrExists) {
 		return s.indexExistingSnapshot(ctx, p, id, full)
 	}
@@ -114,9 +114,9 @@ func (s *Store) takeSnapshot(ctx context.Context, id volume.SnapshotID, name str
 
 // snapshotWithRoom calls snapshotOrFind for snapshots that take a number of bytes from the pool.
 func (s *Store) snapshotWithRoom(ctx context.Context, p *pool.Pool, spec zfs.SnapshotSpec, bytes int64) error {
-	needs := trash.NeedsBytes(p, bytes)
-	return s.bin.WithRoom(ctx, func() error {
-		release, err := s.bin.Admit(ctx, p, needs)
+	needs := room.NeedsBytes(p, bytes)
+	return s.guard.WithRoom(ctx, func() error {
+		release, err := s.guard.Admit(ctx, p, needs)
 		if err == nil {
 			defer release()
 		} else if !s.pools.DatasetExists(ctx, spec.Names[0]) {
@@ -124,12 +124,6 @@ func (s *Store) snapshotWithRoom(ctx context.Context, p *pool.Pool, spec zfs.Sna
 		}
 		return s.snapshotOrFind(ctx, spec)
 	}, needs)
-}
-
-// NeededBytes returns the space that a new snapshot takes from the pool. A thick volume must
-// reserve the data that it starts to share a second time (dsl_dataset_snapshot_reserve_space).
-func NeededBytes(d zfs.Dataset) int64 {
-	return d.Bytes("refreservation") - d.Bytes("usedbyrefreservation")
 }
 
 // findExistingSnapshot looks up the requested snapshot name in the index. It returns nil if

@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -144,7 +145,7 @@ func (s *Store) newGroup(ctx context.Context, p *pool.Pool, id volume.GroupID, n
 	var names []string
 	var needed int64
 	for _, rec := range records {
-		needed += NeededBytes(rec.Dataset)
+		needed += room.SnapshotBytes(rec.Dataset)
 		g.record.Members[rec.ID.Component] = record.GroupMember{UUID: rec.UUID, Bytes: rec.SizeBytes}
 		g.claims.AddClaim(rec.ID.Component, rec)
 		names = append(names, rec.Dataset.Name+"@"+id.Member())

@@ -3,7 +3,7 @@ package snapshot
 import (
 	"github.com/tarn-csi/tarn/pkg/controller/destroy"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 )
 
 // Config holds the dependencies of a Store.
@@ -16,10 +16,10 @@ type Store struct {
 	cfg       Config
 	pools     *pool.Set
 	destroyer *destroy.Destroyer
-	bin       *trash.Bin
+	guard     *room.Guard
 }
 
 // New returns a Store.
-func New(cfg Config, pools *pool.Set, destroyer *destroy.Destroyer, bin *trash.Bin) *Store {
-	return &Store{cfg: cfg, pools: pools, destroyer: destroyer, bin: bin}
+func New(cfg Config, pools *pool.Set, destroyer *destroy.Destroyer, guard *room.Guard) *Store {
+	return &Store{cfg: cfg, pools: pools, destroyer: destroyer, guard: guard}
 }

@@ -10,17 +10,15 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/destroy"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // Config holds the settings and dependencies of a Bin.
 type Config struct {
-	ZFS  pool.ZFS
-	Host pool.Host
+	ZFS pool.ZFS
 	// DeleteForeignSnapshots lets an eviction destroy snapshots that other tools created.
 	DeleteForeignSnapshots bool
-	// Operation is the timeout of a call that changes a pool or an export.
-	Operation time.Duration
 	// ReconcileInterval is the pause after a successful reconcile.
 	ReconcileInterval time.Duration
 	Log               logrus.FieldLogger
@@ -32,6 +30,7 @@ type Bin struct {
 	pools     *pool.Set
 	keys      *keyring.Keyring
 	destroyer *destroy.Destroyer
+	guard     *room.Guard
 
 	// trashes holds the state of each pool's trash. The map never changes.
 	trashes map[*pool.Pool]*trashState
@@ -41,8 +40,8 @@ type Bin struct {
 }
 
 // New returns a Bin.
-func New(cfg Config, pools *pool.Set, keys *keyring.Keyring, destroyer *destroy.Destroyer) *Bin {
-	b := &Bin{cfg: cfg, pools: pools, keys: keys, destroyer: destroyer}
+func New(cfg Config, pools *pool.Set, keys *keyring.Keyring, destroyer *destroy.Destroyer, guard *room.Guard) *Bin {
+	b := &Bin{cfg: cfg, pools: pools, keys: keys, destroyer: destroyer, guard: guard}
 	b.trashes, b.saving = map[*pool.Pool]*trashState{}, map[string]*semaphore.Weighted{}
 	for _, p := range pools.All() {
 		b.trashes[p], b.saving[zfs.PoolOf(p.Parent)] = &trashState{}, semaphore.NewWeighted(1)

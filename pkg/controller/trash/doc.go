@@ -3,12 +3,11 @@
 //
 //   - [Bin] is the trash of all pools. [Bin.Put] adds a volume, and [Bin.Restore] brings it back.
 //   - [Contents] lists the trash, and [Restored] is the result of a restore.
-//   - [SpaceNeeds] are the bytes that a call takes from each pool. A [NeedsFunc] computes them.
 //
-// The trash evicts in two cases. [Bin.WithRoom] makes room for a call that has failed, and
+// The trash evicts in two cases. [Bin.Evict] makes room for a call of package room, and
 // [Bin.CheckHeadroom] keeps room for running workloads. Both follow the plan of evict_plan.go.
 //
-// A volume that a claim may need is guarded. Only a pool below its [Floor] evicts it, and [Bin.Admit] refuses the
+// A volume that a claim may need is guarded. Only a pool below its floor evicts it, and package room refuses the
 // calls that would get it there. [Bin.Hold] postpones its expiry, and its end leaves a [record.Note].
 //
 // The trash also keeps the state of a volume before a rebind, which the next pod may destroy. [Bin.Save] takes this

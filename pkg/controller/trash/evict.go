@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -38,6 +39,34 @@ func hasLiveOrigin(tombstones []*record.Volume) bool {
 		deleted[r.UUID] = true
 	}
 	return slices.ContainsFunc(tombstones, func(r *record.Volume) bool { return r.Source.Origin != "" && !deleted[r.Source.Origin] })
+}
+
+// Freeable implements room.Trash.
+func (b *Bin) Freeable(ctx context.Context, p *pool.Pool) (int64, error) {
+	g, _, err := b.measureTrash(ctx, p)
+	return g.gain(g.trash), err
+}
+
+// Evict implements room.Trash. The caller must not hold the lock of a trash.
+func (b *Bin) Evict(ctx context.Context, p *pool.Pool, shortfall func(context.Context) (int64, error)) (bool, error) {
+	return op.Get(ctx, b.lockTrash(p), func(ctx context.Context) (bool, error) {
+		bytes, err := shortfall(ctx)
+		if err != nil {
+			return false, err
+		}
+		var g trashGraph
+		if bytes > 0 {
+			if g, _, err = b.measureTrash(ctx, p); err != nil {
+				return false, err
+			}
+		}
+		fits, err := b.evict(ctx, p, g, bytes)
+		if !fits {
+			return false, err
+		}
+		b.logTrashError(p, err)
+		return true, nil
+	})
 }
 
 // evict frees the given number of bytes, and reports whether it did. It destroys nothing if even

@@ -7,11 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -59,30 +57,6 @@ func (b *Bin) needsFloorWithout(p *pool.Pool, dataset string) bool {
 	})
 }
 
-// Admit returns zfs.ErrNoSpace if a call would push the pool below its floor, and thereby evict a volume with rebind
-// or the snapshot of a rebind. Otherwise the needs count against other calls until release. Without those, it runs no command.
-func (b *Bin) Admit(ctx context.Context, p *pool.Pool, compute NeedsFunc) (release func(), err error) {
-	if !b.NeedsFloor(p) {
-		return func() {}, nil
-	}
-	needs, err := compute(ctx)
-	if err != nil || needs[p] <= 0 {
-		return func() {}, err
-	}
-	admitted := &b.trashes[p].admitted
-	all, release := admitted.Add(needs[p]), func() { admitted.Add(-needs[p]) }
-	room, err := b.readSpace(ctx, p)
-	if usable := room.expected - room.floor() - metadataBytes; err == nil && all > usable {
-		err = fault.New(fault.Exhausted, "%w: the request needs %s, but pool %s has only %s beside the deleted volumes with rebind and their snapshots: free up space, run `tarn trash empty`, or request a smaller size",
-			zfs.ErrNoSpace, volume.Size(needs[p]).Rounded(), p.Name, volume.Size(max(0, usable-all+needs[p])).Rounded())
-	}
-	if err != nil {
-		release()
-		return nil, err
-	}
-	return release, nil
-}
-
 // reserveAgain calls pool.Set.ReserveAgain, unless the reservation would evict another guarded volume or a
 // savepoint. The caller must hold the lock of the trash.
 func (b *Bin) reserveAgain(ctx context.Context, p *pool.Pool, r *record.Volume, finalName string) (warning string, err error) {
@@ -92,8 +66,8 @@ func (b *Bin) reserveAgain(ctx context.Context, p *pool.Pool, r *record.Volume, 
 		return warning, err
 	}
 	// Only ZFS can compute the reservation of a zvol, so this check comes second.
-	room, err := b.readSpace(ctx, p)
-	if err == nil && room.expected >= room.floor() {
+	free, err := b.guard.Measure(ctx, p)
+	if err == nil && free.BelowFloor() == 0 {
 		return "", nil
 	}
 	err = errors.Join(err, b.cfg.ZFS.Set(ctx, r.Dataset.Name, zfs.Setting{Name: "refreservation", Value: "none"}))

@@ -3,123 +3,71 @@ package trash
 import (
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 )
 
-const (
-	// trashInterval is how often WatchSpace reads the free space of a pool whose trash is not
-	// empty.
-	trashInterval = 5 * time.Second
-	// maxHeadroom is the upper limit of the headroom, in bytes.
-	maxHeadroom = 100 << 30
-)
-
-// space describes the space that the volumes below a parent dataset can use.
-type space struct {
-	// available counts the bytes that are free now, and is negative if the parent exceeds its
-	// quota. expected adds the bytes that ZFS is still freeing.
-	available, expected int64
-	total               int64
-}
-
-// Headroom returns the free space below which a pool of the given size evicts its trash.
-func Headroom(totalBytes int64) int64 { return min(totalBytes/10, maxHeadroom) }
-
-// Floor returns the free space below which a pool of the given size also evicts volumes with rebind.
-func Floor(totalBytes int64) int64 { return Headroom(totalBytes) / 10 }
-
-func (room space) headroom() int64 { return Headroom(room.total) }
-
-func (room space) floor() int64 { return Floor(room.total) }
+// trashInterval is how often WatchSpace reads the free space of a pool whose trash is not empty.
+const trashInterval = 5 * time.Second
 
 // floorShortfall returns the bytes that the pool lacks for its floor, or zero if freeable bytes would not restore it.
-func (room space) floorShortfall(freeable int64) int64 {
-	if shortfall := room.floor() - room.expected; shortfall <= freeable {
-		return max(0, shortfall)
+func floorShortfall(free room.Space, freeable int64) int64 {
+	if free.BelowFloor() <= freeable {
+		return free.BelowFloor()
 	}
 	return 0
 }
 
 // headroomShortfall returns the bytes to evict so that running workloads have room, given that
-// the trash can free a number of bytes. The headroom is a tenth of the pool. If the trash cannot
-// restore that much, a tenth of the headroom still protects the live volumes from a full pool.
-// The result is zero if the headroom is free or out of reach.
-func (room space) headroomShortfall(freeable int64) int64 {
-	if shortfall := room.headroom() - room.expected; shortfall <= freeable {
-		return max(0, shortfall)
+// the trash can free a number of bytes. If the trash cannot restore the headroom, the floor still
+// protects the live volumes from a full pool. The result is zero if the headroom is free or out of reach.
+func headroomShortfall(free room.Space, freeable int64) int64 {
+	if free.BelowHeadroom() <= freeable {
+		return free.BelowHeadroom()
 	}
-	return room.floorShortfall(freeable)
-}
-
-// readSpace returns the free space of a pool. It reads the bytes that ZFS is still freeing
-// before it reads the available bytes. In the opposite order, bytes that are freed in between
-// would be missed, and a volume could be evicted needlessly.
-func (b *Bin) readSpace(ctx context.Context, p *pool.Pool) (space, error) {
-	freeing, err := b.cfg.Host.Freeing(ctx, p.Parent)
-	if err != nil {
-		return space{}, pool.WrapParentError(p, err, "read the free space of pool %q", p.Name)
-	}
-	d, err := b.cfg.ZFS.Get(ctx, p.Parent)
-	if err != nil {
-		return space{}, pool.WrapParentError(p, err, "read the free space of pool %q", p.Name)
-	}
-	p.RecordUsage(d)
-	mounted, _ := d.Value("mounted")
-	hasOwnLimits := d.Bytes("refquota") > 0 || d.Bytes("refreservation") > 0
-	b.trashes[p].canPeek.Store(mounted == "yes" && !hasOwnLimits)
-	available := d.Bytes("available")
-	if hasOwnLimits {
-		// These properties change the available space of the parent itself, but not that of the
-		// volumes below it. Read the available space of a child instead.
-		available, err = b.cfg.Host.Available(ctx, p.Dataset(record.TombstoneDir))
-	}
-	if quota := d.Bytes("quota"); quota > 0 {
-		available = min(available, quota-d.Bytes("used"))
-	}
-	return space{available, available + freeing, d.Bytes("used") + available},
-		pool.WrapParentError(p, err, "read the free space of pool %q", p.Name)
+	return floorShortfall(free, freeable)
 }
 
 // restoreHeadroom evicts deleted volumes if that gives the pool its headroom back. The caller must
 // hold the lock of the trash.
 func (b *Bin) restoreHeadroom(ctx context.Context, p *pool.Pool) error {
-	for b.trashes[p].pauses.Load() == 0 && b.keepsData(p) {
-		room, err := b.readSpace(ctx, p)
+	for !b.guard.AreEvictionsPaused(p) && b.keepsData(p) {
+		free, err := b.guard.Measure(ctx, p)
 		if err != nil {
 			return err
 		}
 		// A pool can lack its headroom for months. Skip the costly listing unless it can matter.
 		sum, complete := b.trashes[p].size(inTrash(p.Index.ListTombstones()))
 		if !complete {
-			sum = size{room.total, room.total}
+			sum = size{math.MaxInt64, math.MaxInt64}
 		}
-		needsSavepoints := room.expected < room.floor() && b.hasSavepoints(p)
-		if room.headroomShortfall(sum.freeable) == 0 && room.floorShortfall(sum.total) == 0 && !needsSavepoints {
+		needsSavepoints := free.BelowFloor() > 0 && b.hasSavepoints(p)
+		if headroomShortfall(free, sum.freeable) == 0 && floorShortfall(free, sum.total) == 0 && !needsSavepoints {
 			return nil
 		}
 		g, _, err := b.measureTrash(ctx, p)
 		if err != nil {
 			return err
 		}
-		if shortfall := room.headroomShortfall(g.gain(g.trash)); shortfall > 0 {
+		if shortfall := headroomShortfall(free, g.gain(g.trash)); shortfall > 0 {
 			_, err = b.evict(ctx, p, g, shortfall)
 			return err
 		}
 		if needsSavepoints {
 			var hasYielded bool
-			if hasYielded, err = b.yieldSavepoint(ctx, p, g, room.floor()-room.expected); hasYielded {
+			if hasYielded, err = b.yieldSavepoint(ctx, p, g, free.BelowFloor()); hasYielded {
 				continue
 			} else if errors.Is(err, fault.Busy) {
 				return err
 			}
 		}
 		g = g.withGuarded()
-		_, failures := b.evict(ctx, p, g, room.floorShortfall(g.gain(g.trash)))
+		_, failures := b.evict(ctx, p, g, floorShortfall(free, g.gain(g.trash)))
 		return errors.Join(err, failures)
 	}
 	return nil
@@ -188,16 +136,14 @@ func (t *trashState) needsListing(p *pool.Pool) bool {
 		return true
 	}
 	// Writes to a live volume post no event, but add to the space that its deleted clones can free.
-	used, available := p.Usage()
-	room := space{available, available, used + available}
-	return room.headroomShortfall(room.total) > 0 && hasLiveOrigin(p.Index.ListTombstones())
+	return room.LastKnown(p).BelowHeadroom() > 0 && hasLiveOrigin(p.Index.ListTombstones())
 }
 
 // WatchSpace calls CheckHeadroom between reconciles, unless the pool clearly has its headroom. It runs
 // until ctx ends.
 func (b *Bin) WatchSpace(ctx context.Context, p *pool.Pool) {
 	op.Every(ctx, trashInterval, func() bool {
-		if p.Err() == nil && b.keepsData(p) && !b.hasHeadroom(ctx, p) {
+		if p.Err() == nil && b.keepsData(p) && !b.guard.HasHeadroom(ctx, p) {
 			b.logTrashError(p, b.CheckHeadroom(ctx, p))
 		}
 		return true

@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -49,9 +50,9 @@ func (b *Bin) save(ctx context.Context, p *pool.Pool, r *record.Volume, rebind R
 		}
 		defer sem.Release(1)
 	}
-	failure, err := b.checkSavepoint(ctx, p, d, points, rebind.GrowthBytes)
+	permit, failure, err := b.admitSavepoint(ctx, p, d, points, rebind.GrowthBytes)
 	if failure == "" && err == nil {
-		if err = b.takeSavepoint(ctx, p, d, points, rebind); errors.Is(err, zfs.ErrNoSpace) {
+		if err = b.takeSavepoint(ctx, p, permit, d, points, rebind); errors.Is(err, zfs.ErrNoSpace) {
 			failure, err = "a quota or a snapshot_limit of pool "+p.Name+" leaves no room for a snapshot", nil
 		}
 	}
@@ -63,30 +64,26 @@ func (b *Bin) save(ctx context.Context, p *pool.Pool, r *record.Volume, rebind R
 	return b.storeSavepoints(ctx, d.Name, points)
 }
 
-// checkSavepoint returns the reason why a further savepoint does not fit, or "".
-func (b *Bin) checkSavepoint(ctx context.Context, p *pool.Pool, d zfs.Dataset, points record.Savepoints, growthBytes int64) (string, error) {
+// admitSavepoint returns the permit for a further savepoint, or the reason why it does not fit.
+func (b *Bin) admitSavepoint(ctx context.Context, p *pool.Pool, d zfs.Dataset, points record.Savepoints, growthBytes int64) (_ room.Permit, failure string, _ error) {
 	if len(points.Kept) >= record.MaxSavepoints {
-		return fmt.Sprintf("the volume already has the snapshots of %d rebinds", len(points.Kept)), nil
+		return room.Permit{}, fmt.Sprintf("the volume already has the snapshots of %d rebinds", len(points.Kept)), nil
 	}
-	room, err := b.readSpace(ctx, p)
-	needed := room.floor()
-	// A thick volume reserves its data a second time. That must evict nothing, and leave other claims their reservations.
-	if again := d.Bytes("refreservation") - d.Bytes("usedbyrefreservation"); again > 0 {
-		needed = again + growthBytes + room.headroom()
-		for _, other := range guardedVolumes(p) {
-			if !other.Params.Thin {
-				needed += max(0, other.SizeBytes-other.Dataset.Bytes("referenced"))
-			}
+	req := room.SnapshotRequest{Purpose: room.ForSavepoint, Pool: p, Datasets: []zfs.Dataset{d}, LaterBytes: growthBytes}
+	for _, other := range guardedVolumes(p) {
+		if !other.Params.Thin { // its claim needs the reservation back
+			req.LaterBytes += max(0, other.SizeBytes-other.Dataset.Bytes("referenced"))
 		}
 	}
-	if err != nil || needed <= room.expected {
-		return "", err
+	permit, err := b.guard.AdmitSnapshots(ctx, req)
+	if s := permit.Shortage(d.Name); s != nil {
+		failure = fmt.Sprintf("a snapshot needs %s of free space, but pool %s has %s", volume.Size(s.WantedBytes()).Rounded(), p.Name, volume.Size(max(0, s.FreeBytes)).Rounded())
 	}
-	return fmt.Sprintf("a snapshot needs %s of free space, but pool %s has %s", volume.Size(needed).Rounded(), p.Name, volume.Size(max(0, room.expected)).Rounded()), nil
+	return permit, failure, err
 }
 
 // takeSavepoint stores the entry first, because a snapshot without one would never expire.
-func (b *Bin) takeSavepoint(ctx context.Context, p *pool.Pool, d zfs.Dataset, points record.Savepoints, rebind Rebind) error {
+func (b *Bin) takeSavepoint(ctx context.Context, p *pool.Pool, permit room.Permit, d zfs.Dataset, points record.Savepoints, rebind Rebind) error {
 	point := record.Savepoint{At: time.Now().UTC().Truncate(time.Second)}
 	for ; ; point.At = point.At.Add(time.Second) { // a schedule or another rebind can have used this second
 		_, err := b.cfg.ZFS.Lookup(ctx, d.Name+"@"+point.Name())
@@ -105,7 +102,7 @@ func (b *Bin) takeSavepoint(ctx context.Context, p *pool.Pool, d zfs.Dataset, po
 		return err
 	}
 	b.trashes[p].hasSaved.Store(true)
-	return b.cfg.ZFS.Snapshot(ctx, zfs.SnapshotSpec{Names: []string{d.Name + "@" + point.Name()}})
+	return permit.Take(ctx, b.cfg.ZFS, d.Name+"@"+point.Name())
 }
 
 func (b *Bin) storeSavepoints(ctx context.Context, dataset string, points record.Savepoints) error {

@@ -24,12 +24,6 @@ const (
 // trashState contains the sizes of the volumes in a pool's trash, and the history of
 // evictions.
 type trashState struct {
-	// pauses counts the operations during which the trash does not yield to the headroom.
-	pauses atomic.Int32
-	// promised counts the bytes of the running calls of Spare.
-	promised atomic.Int64
-	// admitted counts the bytes of the running calls that Admit has allowed.
-	admitted atomic.Int64
 	// expiry and savepointExpiry are protected by the lock of the trash.
 	expiry, savepointExpiry expiryClock
 	// hasSaved is true after a new savepoint, which the last reconcile may have missed.
@@ -43,22 +37,12 @@ type trashState struct {
 	sizes   map[string]size // by dataset
 	evicted uint64
 	recent  []report.Eviction
-	// canPeek is true if readSpace last found the parent mounted, and with the same available space as
-	// its volumes.
-	canPeek atomic.Bool
 }
 
 // size is the space that evictions can free.
 type size struct {
 	// freeable is a part of total, and needs no eviction of a guarded volume.
 	freeable, total int64
-}
-
-// PauseEvictions stops the evictions that restore a pool's headroom, until the caller calls resume.
-func (b *Bin) PauseEvictions(p *pool.Pool) (resume func()) {
-	t := b.trashes[p]
-	t.pauses.Add(1)
-	return func() { t.pauses.Add(-1) }
 }
 
 // setSizes stores the space that each of the given volumes can free.

@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -54,7 +55,7 @@ func (b *Bin) moveToTrash(ctx context.Context, p *pool.Pool, r *record.Volume) e
 // Put moves a volume to the trash. If the pool is too full for that, and evicting
 // older volumes would not help, it destroys the volume. Users can then still free space.
 func (b *Bin) Put(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-	err := b.WithRoom(ctx, func() error { return b.moveToTrash(ctx, p, r) }, NeedsBytes(p, 0))
+	err := b.guard.WithRoom(ctx, func() error { return b.moveToTrash(ctx, p, r) }, room.NeedsBytes(p, 0))
 	if !errors.Is(err, zfs.ErrNoSpace) {
 		return err
 	}

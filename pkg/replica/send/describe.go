@@ -21,13 +21,13 @@ func (r *round) snapshotAll(ctx context.Context, parent zfs.Dataset) error {
 		return err
 	}
 	before := r.volumesOf(manifest.NewTree(r.Parent, list))
-	var names []string
+	var datasets []zfs.Dataset
 	for _, e := range before {
-		names = append(names, e.Name+"@"+r.manifest.Round)
+		datasets = append(datasets, e.Dataset)
 	}
 	unidentified := r.storeFilesystemIDs(ctx, before)
 	r.manifest.Taken = time.Now().UTC()
-	failures, err := r.ZFS.SnapshotEach(ctx, names)
+	failures, err := r.TakeSnapshots(ctx, r.ZFS, r.Purpose, datasets, r.manifest.Round)
 	if err != nil {
 		return fmt.Errorf("cannot snapshot the volumes: %w", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -25,7 +26,7 @@ type ZFS interface {
 	Get(ctx context.Context, name string) (zfs.Dataset, error)
 	Descendants(ctx context.Context, parent string) ([]zfs.Dataset, error)
 	Tree(ctx context.Context, parent string) ([]zfs.Dataset, error)
-	SnapshotEach(ctx context.Context, snapshots []string) (map[string]error, error)
+	room.Snapshotter
 	DestroyEach(ctx context.Context, snapshots []string) (map[string]error, error)
 	Send(ctx context.Context, s zfs.SendSpec, consume func(io.Reader) error) error
 	CheckEncryptedStreams() error
@@ -42,6 +43,10 @@ type Receiver interface {
 type Sender struct {
 	ZFS    ZFS
 	Parent string
+	// TakeSnapshots takes those snapshots of the datasets for which the pool has room, and returns the failures by name.
+	TakeSnapshots func(ctx context.Context, z room.Snapshotter, why room.Purpose, datasets []zfs.Dataset, name string) (map[string]error, error)
+	// Purpose is passed to TakeSnapshots.
+	Purpose room.Purpose
 	// StoreFilesystemID stores the ID in the file handles of a published volume.
 	StoreFilesystemID func(ctx context.Context, component string) error
 	// ShareKey keeps an encryption key from changing until release is called.

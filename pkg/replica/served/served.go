@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -96,6 +97,19 @@ func (s Pool) StoreFilesystemID(ctx context.Context, component string) error {
 
 // PinSnapshots stores nothing, so a restart releases the snapshots.
 func (s Pool) PinSnapshots(names []string) { s.Pool.PinSnapshots(names) }
+
+// TakeSnapshots runs one command.
+func (s Pool) TakeSnapshots(ctx context.Context, z room.Snapshotter, why room.Purpose, datasets []zfs.Dataset, name string) (map[string]error, error) {
+	permit, err := s.Controller.Room().AdmitSnapshots(ctx, room.SnapshotRequest{Purpose: why, Pool: s.Pool, Datasets: datasets})
+	if err != nil {
+		return nil, err
+	}
+	names := make([]string, len(datasets))
+	for i, d := range datasets {
+		names[i] = d.Name + "@" + name
+	}
+	return permit.TakeEach(ctx, z, names)
+}
 
 // WithRoom does not limit a standby that has its ZFS pool to itself.
 func (s Pool) WithRoom(ctx context.Context, bytes int64, write func(context.Context) error) error {

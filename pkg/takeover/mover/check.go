@@ -13,8 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/takeover"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -62,22 +61,25 @@ func (c *call) snapshotBytes() int64 {
 	if c.pool != nil || c.Step == takeover.Move {
 		return 0
 	}
-	return snapshot.NeededBytes(c.dataset)
+	return room.SnapshotBytes(c.dataset)
 }
 
-// checkSnapshotRoom leaves the pool's headroom to the volumes that keep running.
 func (c *call) checkSnapshotRoom(ctx context.Context) error {
-	needed := c.snapshotBytes()
-	if needed == 0 {
+	if c.snapshotBytes() == 0 {
 		return nil
 	}
-	parent, err := c.ZFS.Get(ctx, path.Dir(c.dataset.Name))
-	available := parent.Bytes("available") - parent.Bytes("usedbyrefreservation")
-	if spare := max(available-trash.Headroom(available+parent.Bytes("used")), available/4); err == nil && needed > spare {
-		return refusal("the safety snapshot of a thick volume needs %s, but the pool can spare only %s: finish other imports, or run `zfs set refreservation=none %s`",
-			volume.Size(needed).Rounded(), volume.Size(spare).Rounded(), c.dataset.Name)
-	}
+	_, err := c.admitSnapshot(ctx)
 	return err
+}
+
+// admitSnapshot returns the permit for the safety snapshot, or a refusal.
+func (c *call) admitSnapshot(ctx context.Context) (room.Permit, error) {
+	permit, err := c.Volumes.Room().AdmitSnapshots(ctx, room.SnapshotRequest{Purpose: room.ForImport, Datasets: []zfs.Dataset{c.dataset}})
+	if s := permit.Shortage(c.dataset.Name); s != nil {
+		err = refusal("the safety snapshot of a thick volume needs %s, but the pool can spare only %s: finish other imports, or run `zfs set refreservation=none %s`",
+			volume.Size(s.NeededBytes).Rounded(), volume.Size(s.SpareBytes).Rounded(), c.dataset.Name)
+	}
+	return permit, err
 }
 
 func (c *call) checkDestination(ctx context.Context, v volume.Volume) error {

@@ -25,7 +25,8 @@ func (c *call) prepare(ctx context.Context) error {
 	if c.pool != nil {
 		return nil
 	}
-	if err := c.checkSnapshotRoom(ctx); err != nil { // the snapshots of other claims have taken space since the check
+	permit, err := c.admitSnapshot(ctx) // the snapshots of other claims have taken space since the check
+	if err != nil {
 		return err
 	}
 	c.journal = cmp.Or(c.journal, &journal{From: c.dataset.Name, GUID: guidOf(c.dataset), Properties: map[string]string{}})
@@ -36,7 +37,7 @@ func (c *call) prepare(ctx context.Context) error {
 			return pool.WrapError(err, "replace the snapshot %s", name)
 		}
 	}
-	if err := c.ZFS.Snapshot(ctx, zfs.SnapshotSpec{Names: []string{name}}); err != nil && !errors.Is(err, zfs.ErrExists) {
+	if err := permit.Take(ctx, c.ZFS, name); err != nil && !errors.Is(err, zfs.ErrExists) {
 		return pool.WrapError(err, "take the snapshot %s", name)
 	}
 	snapshot, err := c.ZFS.Get(ctx, name)
