@@ -132,6 +132,13 @@ groups:
         annotations:
           summary: KMS {{ $labels.kms }} on {{ or $labels.storage_host $labels.instance }} is unhealthy
           description: Tarn cannot create or unlock volumes with this KMS, so do not reboot the host. Run `tarn keys status` for the cause.
+      - alert: TarnRelockPostponed
+        expr: tarn_problems{reason="RelockPostponed"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Unused volumes with relock are still unlocked on {{ or $labels.storage_host $labels.instance }}
+          description: Their KMS is unavailable, so do not reboot the host. Run `tarn keys status` for the cause. Tarn locks the volumes when the KMS returns.
       - alert: TarnVolumesLocked
         expr: tarn_locked_volumes{published="true"} > 0
         for: 5m

@@ -184,6 +184,7 @@ func followsKeys(t *testing.T, a, b *host) {
 	b.promote()
 	b.write("secret", "after the promotion")
 	b.rekey("secret")
+	a.keepsLoadedKeyWithoutKMS("secret")
 	b.sync()
 	a.wantUsable()
 	a.wantDiverged("lost")

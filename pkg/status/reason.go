@@ -26,6 +26,7 @@ const (
 	MasterKeyRefused      Reason = "MasterKeyRefused"
 	KeyServiceUnavailable Reason = "KeyServiceUnavailable"
 	KMSUnhealthy          Reason = "KMSUnhealthy"
+	RelockPostponed       Reason = "RelockPostponed"
 )
 
 // The reasons about pools and servers.
@@ -118,6 +119,7 @@ var reasons = map[Reason]struct {
 	MasterKeyRefused:      {Critical, ""},
 	KeyServiceUnavailable: {Critical, ""},
 	KMSUnhealthy:          {Warning, "see `tarn keys status`, and do not reboot this host"},
+	RelockPostponed:       {Warning, "repair the KMS that `tarn keys status` names, and Tarn locks them"},
 
 	PoolUnlisted:    {Warning, "look for slow disks in `zpool status`"},
 	PoolNearlyFull:  {Warning, "add space, or see `tarn volumes --sort used` and `tarn orphans`"},

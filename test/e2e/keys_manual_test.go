@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tarn-csi/tarn/test/fake/fakekms"
 	"github.com/tarn-csi/tarn/test/lab/markdown"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
@@ -53,9 +54,16 @@ func TestKeyProceduresOfTheManual(t *testing.T) {
 	wantFailure("0 current and 3 earlier", "keys", "export", "--output", names.Replace("/root/volume-keys.json"))
 	follow("restore-a-wrapped-key")
 
+	// The KMS is down when the pod stops, and returns without its key.
+	b.Set(fakekms.Behavior{Healthz: "sealed"})
+	l.nodeUnpublish()
+	l.unstage()
+	wantOutput(t, "unpublish manual node-1")
 	b.Replace()
+	b.Set(fakekms.Behavior{})
 	wantFailure("refused", "keys", "status")
 	wantFailure("cannot be unlocked again", "check")
+	l.up()
 	l.nodeUnpublish()
 	l.unstage()
 	wantOutput(t, "unpublish manual node-1")

@@ -195,6 +195,7 @@ var table = []row{
 	{"CertificateExpired", critical, "certificate expired", ofHost, func(s *state) { s.expires = time.Now().Add(-time.Hour) }},
 	ofKeys("MasterKeyMissing"), ofKeys("MasterKeyRefused"), ofKeys("KeyServiceUnavailable"),
 	{"KMSUnhealthy", warning, "KMS vault unhealthy", ofHost, func(s *state) { s.kms.Err = errCause }},
+	{"RelockPostponed", warning, "1 volume of pool tank not relocked", ofHost, func(s *state) { s.pool.PostponedRelocks = []string{"tank/data"} }},
 
 	{"PoolDegraded", warning, "pool tank degraded", ofHost, ofPool("PoolDegraded", volume.Degraded)},
 	{"PoolSuspended", critical, "pool tank unavailable", ofHost, ofPool("PoolSuspended", volume.Inaccessible)},

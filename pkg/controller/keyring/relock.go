@@ -11,8 +11,8 @@ import (
 )
 
 // Relock unmounts the volumes that share r's key and unloads the key. It does nothing while one
-// of the volumes is published or an operation needs the key. It fails if the key could not be
-// loaded again. The result reports whether the key is now unloaded.
+// of the volumes is published or an operation needs the key. It fails unless it has just
+// unwrapped that key; see checkReloadable. The result reports whether the key is now unloaded.
 func (kr *Keyring) Relock(ctx context.Context, r *record.Volume) (bool, error) {
 	p, id := kr.pools.Find(r.ID.Pool), r.KeyLockID()
 	release, err := kr.Lock(ctx, id)
@@ -44,7 +44,7 @@ func (kr *Keyring) Relock(ctx context.Context, r *record.Volume) (bool, error) {
 		}
 	}
 	if err := kr.checkReloadable(ctx, name); err != nil {
-		return false, fmt.Errorf("the key stays loaded, because it could not be loaded again: %w", err)
+		return false, fmt.Errorf("the key stays loaded: %w", err)
 	}
 	for _, other := range filesystems {
 		if err := kr.pools.Unmount(ctx, other); err != nil {

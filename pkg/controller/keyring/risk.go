@@ -1,6 +1,7 @@
 package keyring
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,9 +87,13 @@ func (kr *Keyring) Risk(r *record.Volume) error {
 // reloadWait limits how long checkReloadable waits for the KMS.
 const reloadWait = 5 * time.Second
 
-// checkReloadable returns fault.Precondition if the key of a dataset could not be loaded again.
-// It unwraps the key and lets ZFS check it. If the KMS is unavailable, its last answer counts.
-// The caller must hold the key's lock.
+// ErrUnverified means that a key could not be unwrapped because its KMS is unavailable. That KMS may
+// have lost the key, as Tarn's provider does with its key file.
+var ErrUnverified = errors.New("the loaded key may be its last copy")
+
+// checkReloadable returns nil only if it has unwrapped the key of a dataset, and ZFS has accepted
+// the result. It returns fault.Precondition if the key is known to be unusable, and ErrUnverified
+// if the KMS is unavailable. The caller must hold the key's lock.
 func (kr *Keyring) checkReloadable(ctx context.Context, dataset string) error {
 	d, err := kr.cfg.ZFS.Lookup(ctx, dataset)
 	if err != nil {
@@ -107,48 +112,61 @@ func (kr *Keyring) checkReloadable(ctx context.Context, dataset string) error {
 		return failure
 	})
 	if fault.Kind(err) == fault.Unavailable && (failure == nil || errors.Is(failure, zfs.ErrWrongKey)) {
-		return refusal(k, kr.cfg.KMS)
+		return cmp.Or(refusal(k, kr.cfg.KMS), fmt.Errorf("%w: %w", ErrUnverified, err))
 	}
 	return err
 }
 
-// LastKeyCopies returns the volumes of a pool whose key is loaded and could not be loaded again.
-// The list includes deleted volumes that still exist.
-func (kr *Keyring) LastKeyCopies(ctx context.Context, p *pool.Pool) ([]string, error) {
+// LastCopies names the volumes whose key is loaded, and must not be unloaded. It includes deleted
+// volumes that still exist.
+type LastCopies struct {
+	// The keys of Certain could not be loaded again, and those of Possible have an unavailable KMS.
+	Certain, Possible []string
+}
+
+// LastKeyCopies checks each loaded key of a pool.
+func (kr *Keyring) LastKeyCopies(ctx context.Context, p *pool.Pool) (found LastCopies, _ error) {
 	kr.RefreshKMS(ctx)
 	families, err := kr.keyFamilies(ctx, p, Verify)
 	if err != nil {
-		return nil, err
+		return found, err
 	}
 	var mu sync.Mutex
-	var names []string
 	var group errgroup.Group
 	group.SetLimit(Workers)
 	for _, f := range families {
 		group.Go(func() error {
 			last, err := kr.hasLastCopy(ctx, f)
+			isUnverified := errors.Is(err, ErrUnverified)
+			if err != nil && !isUnverified {
+				return err
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			for _, e := range f {
 				if last {
-					names = append(names, e.Label())
+					found.Certain = append(found.Certain, e.Label())
+				} else if isUnverified {
+					found.Possible = append(found.Possible, e.Label())
 				}
 			}
-			return err
+			return nil
 		})
 	}
 	err = group.Wait()
-	slices.Sort(names)
-	return names, err
+	slices.Sort(found.Certain)
+	slices.Sort(found.Possible)
+	return found, err
 }
 
 // hasLastCopy reports whether a key is loaded although none of its records could load it again.
+// It returns ErrUnverified if that depends on an unavailable KMS.
 func (kr *Keyring) hasLastCopy(ctx context.Context, f keyFamily) (bool, error) {
 	if f[0].Locked || f[0].EncryptionRoot == "" || f[0].pool.InheritsKey(f[0].EncryptionRoot) {
 		return false, nil
 	}
 	for _, e := range f {
-		err := kr.Risk(e.record)
+		err := cmp.Or(kr.Risk(e.record), ErrUnverified) // a call of an unhealthy KMS would delay a failover
 		if c := kr.cfg.KMS.Find(e.KMS); c != nil && c.Status().Err == nil {
 			err = kr.pools.Operation(e.pool.Name, op.Spec{What: "check key"}).Do(ctx, func(ctx context.Context) error {
 				release, err := kr.Lock(ctx, e.key.ID)

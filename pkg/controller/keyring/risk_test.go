@@ -93,21 +93,6 @@ func TestDrainKeepsTheLastKeyOfAVolumeInTheTrash(t *testing.T) {
 	rig.Must(t, m.DrainPool(false))
 }
 
-func TestAnUnavailableKMSIsNoRefusal(t *testing.T) {
-	m := rig.NewMovableHost(t)
-	p := m.AddKMS("a")
-	v := m.MustCreate(rig.Encrypted("v", "nfs", "relock", "onUnpublish"))
-	m.MustCreate(rig.Encrypted("loaded", "nfs"))
-	m.MustPublish(rig.To(v, rig.NodeA))
-	p.Rotate()
-	p.Set(fakekms.Behavior{Healthz: "sealed"})
-	rig.Must(t, m.Unpublish(t.Context(), v.ID, rig.NodeA))
-	m.WantKeyLoaded("v", false)
-	rig.Must(t, m.Reconcile(t.Context()))
-	m.WantHealth("tank/loaded")
-	rig.Must(t, m.DrainPool(false))
-}
-
 func TestARefusalOutlastsAnOutageOfTheKMS(t *testing.T) {
 	m := rig.NewMovableHost(t)
 	p := m.AddKMS("a")

@@ -49,6 +49,9 @@ type DrainRequest struct {
 	// Force continues the drain even if some nodes do not acknowledge it, or if some keys could not
 	// be loaded again. It also kills the users of local volumes.
 	Force bool `json:"force,omitempty"`
+
+	// isHandover is true if the ZFS pool stays imported, and so keeps its loaded keys.
+	isHandover bool
 }
 
 // DrainResult describes the pools that a drain affected.
@@ -83,7 +86,7 @@ func (m *Mover) Drain(ctx context.Context, r DrainRequest, nodes Followers, prog
 // pause runs the steps of a drain that precede the removal of the exports, and returns the volumes.
 func (m *Mover) pause(ctx context.Context, r DrainRequest, found DrainResult, pools []*pool.Pool, nodes Followers, progress func(string)) ([]*record.Volume, error) {
 	fresh := slices.DeleteFunc(slices.Clone(pools), func(p *pool.Pool) bool { return p.ImportState().Drained })
-	if err := m.checkKeysCanMove(ctx, fresh, r.Force, progress); err != nil {
+	if err := m.checkKeysCanMove(ctx, fresh, r, progress); err != nil {
 		return nil, fmt.Errorf("%w; the pool was not drained", err)
 	}
 	for _, p := range fresh {
@@ -151,18 +154,21 @@ func (m *Mover) withZpool(ctx context.Context, name string, fn func(context.Cont
 	return found, m.pools.Exclusive("drain", "drain "+found.Zpool).Do(ctx, func(ctx context.Context) error { return fn(ctx, found, pools) })
 }
 
-// checkKeysCanMove returns an error if `zpool export` would discard the last usable copy of a key.
-// With force, it only warns.
-func (m *Mover) checkKeysCanMove(ctx context.Context, pools []*pool.Pool, force bool, progress func(string)) error {
+// checkKeysCanMove returns an error if `zpool export` could discard the last usable copy of a key.
+// If the drain is forced, it only warns.
+func (m *Mover) checkKeysCanMove(ctx context.Context, pools []*pool.Pool, r DrainRequest, progress func(string)) error {
 	for _, p := range pools {
 		if err := p.Err(); err != nil {
 			return err
 		}
-		names, err := m.keys.LastKeyCopies(ctx, p)
-		if len(names) > 0 {
-			err = fault.New(fault.Precondition, "no host could unlock these volumes after the move: %s; see `tarn keys verify`, and rescue them with `tarn keys rekey`", volume.ShortList(names))
+		last, err := m.keys.LastKeyCopies(ctx, p)
+		switch {
+		case len(last.Certain) > 0:
+			err = fault.New(fault.Precondition, "no host could unlock these volumes after the move: %s; see `tarn keys verify`, and rescue them with `tarn keys rekey`", volume.ShortList(last.Certain))
+		case len(last.Possible) > 0 && !r.isHandover:
+			err = fault.New(fault.Unavailable, "the KMS of these volumes is unavailable, so this host may have the last copy of their keys: %s; repair the KMS that `tarn keys status` names", volume.ShortList(last.Possible))
 		}
-		if err != nil && !force {
+		if err != nil && !r.Force {
 			return fmt.Errorf("%w, or risk their data with --force", err)
 		}
 		if err != nil {

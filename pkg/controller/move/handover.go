@@ -13,7 +13,7 @@ import (
 func (m *Mover) WhileDrained(ctx context.Context, r DrainRequest, nodes Followers, progress func(string), fn func(context.Context) error) error {
 	_, err := m.withZpool(ctx, r.Pool, func(ctx context.Context, found DrainResult, _ []*pool.Pool) error {
 		pools := []*pool.Pool{m.pools.Find(r.Pool)}
-		found.Pools = []string{r.Pool}
+		found.Pools, r.isHandover = []string{r.Pool}, true
 		records, err := m.pause(ctx, r, found, pools, nodes, progress)
 		if err == nil {
 			err = m.release(ctx, pools, records)

@@ -41,6 +41,7 @@ type pass struct {
 	errs       map[string]error            // by pool
 	exportErrs map[string]error            // by UUID
 	locked     map[string]bool             // by dataset
+	postponed  map[string][]string         // report.Pool.PostponedRelocks, by pool
 	repairs    map[report.Repair]uint64
 	lost       map[string]bool // UUIDs of published volumes that have disappeared
 }
@@ -48,7 +49,7 @@ type pass struct {
 func newPass(before map[string]publish.Table) *pass {
 	return &pass{
 		began: time.Now(), before: before, unwanted: map[string]int{}, records: map[string][]*record.Volume{}, errs: map[string]error{},
-		exportErrs: map[string]error{}, locked: map[string]bool{}, repairs: map[report.Repair]uint64{},
+		exportErrs: map[string]error{}, locked: map[string]bool{}, postponed: map[string][]string{}, repairs: map[report.Repair]uint64{},
 	}
 }
 
@@ -108,6 +109,14 @@ func (r *pass) setLocked(rec *record.Volume, locked bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.locked[rec.Dataset.Name] = locked
+}
+
+func (r *pass) recordPostponed(p *pool.Pool, sharers []*record.Volume) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, rec := range sharers {
+		r.postponed[p.Name] = append(r.postponed[p.Name], rec.ID.String())
+	}
 }
 
 // isLocked reports whether the dataset has a wrapped key that is not loaded.

@@ -63,7 +63,7 @@ type Reconciler struct {
 	listings map[*pool.Pool]*listing.Cache
 	logOnce  op.LogOnce
 	foreign  foreignExports
-	// awaitedKMS is the set of KMS clients that were down when a volume had to be unlocked.
+	// awaitedKMS is the set of KMS clients that were seen to be down.
 	awaitedKMS sync.Map
 
 	mu      sync.Mutex

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -155,11 +156,13 @@ func (u *unlockPass) recordOutage(ctx context.Context) {
 	}
 }
 
-// hasKMSReturned reports whether a KMS has recovered from an outage that kept volumes locked.
-// Each recovery is reported only once.
+// hasKMSReturned reports whether a KMS has recovered from an outage, which can have kept volumes
+// locked or unlocked. Each recovery is reported only once.
 func (rc *Reconciler) hasKMSReturned() (returned bool) {
 	for _, c := range rc.cfg.KMS {
-		if c.Status().Err == nil && rc.awaitedKMS.CompareAndDelete(c, true) {
+		if c.Status().Err != nil {
+			rc.awaitedKMS.Store(c, true)
+		} else if _, wasDown := rc.awaitedKMS.LoadAndDelete(c); wasDown {
 			returned = true
 		}
 	}
@@ -167,7 +170,7 @@ func (rc *Reconciler) hasKMSReturned() (returned bool) {
 }
 
 // relockIdle unloads the keys of unpublished volumes that have the parameter relock. Such a
-// key can still be loaded after a crash or a failed relock.
+// key can still be loaded after a crash, an outage of its KMS or a failed relock.
 func (rc *Reconciler) relockIdle(ctx context.Context, p *pool.Pool, records []*record.Volume, keys map[string]zfs.KeyState, state *pass) {
 	byRoot := map[string][]*record.Volume{}
 	for _, r := range slices.Concat(records, p.Index.ListTombstones()) {
@@ -175,16 +178,35 @@ func (rc *Reconciler) relockIdle(ctx context.Context, p *pool.Pool, records []*r
 			byRoot[key.Root] = append(byRoot[key.Root], r)
 		}
 	}
+	// Each further call of a KMS that is down would wait for the timeout.
+	outages := map[string]error{}
 	for root, sharers := range byRoot {
 		if slices.ContainsFunc(sharers, (*record.Volume).WantsKey) {
 			continue
 		}
-		rc.keys.LogRelockError(sharers[0], rc.pools.Background("relock", p.Name, "relock "+root).Do(ctx, func(ctx context.Context) error {
-			locked, err := rc.keys.Relock(ctx, sharers[0])
-			for _, r := range sharers {
-				state.setLocked(r, locked)
-			}
-			return err
-		}))
+		name := sharers[0].KMSName()
+		err := outages[name]
+		if err == nil {
+			err = rc.relock(ctx, p, root, sharers, state)
+			rc.keys.LogRelockError(sharers[0], err)
+		}
+		if !errors.Is(err, keyring.ErrUnverified) {
+			continue
+		}
+		state.recordPostponed(p, sharers)
+		if c := rc.cfg.KMS.Find(name); c != nil && c.Status().Err != nil {
+			outages[name] = err
+			rc.awaitedKMS.Store(c, true)
+		}
 	}
+}
+
+func (rc *Reconciler) relock(ctx context.Context, p *pool.Pool, root string, sharers []*record.Volume, state *pass) error {
+	return rc.pools.Background("relock", p.Name, "relock "+root).Do(ctx, func(ctx context.Context) error {
+		locked, err := rc.keys.Relock(ctx, sharers[0])
+		for _, r := range sharers {
+			state.setLocked(r, locked)
+		}
+		return err
+	})
 }

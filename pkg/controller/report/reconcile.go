@@ -79,4 +79,7 @@ type Pool struct {
 	// It excludes the volumes in the trash.
 	Deleted int
 	Trash   Trash
+	// PostponedRelocks has the IDs of the unused or deleted volumes with the parameter relock whose keys stay
+	// loaded, because their KMS is unavailable.
+	PostponedRelocks []string
 }

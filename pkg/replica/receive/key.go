@@ -82,6 +82,11 @@ func (r *Round) addPendingKey(ctx context.Context, keyed string, key record.Key)
 	if err != nil {
 		return nil, err
 	}
+	if states[root.Name].Loaded {
+		if err := r.checkKeyCanBeUnloaded(ctx, root.Name, both); err != nil {
+			return nil, fmt.Errorf("its key has changed, but the loaded key of %s may be the last copy: %w", root.Name, err)
+		}
+	}
 	for name, state := range states {
 		if state.Root == root.Name && name != root.Name {
 			sharers = append(sharers, name)
@@ -92,6 +97,15 @@ func (r *Round) addPendingKey(ctx context.Context, keyed string, key record.Key)
 		return nil, err
 	}
 	return sharers, r.ZFS.UnloadKey(ctx, root.Name) // a former active host still has the old key in its kernel
+}
+
+// checkKeyCanBeUnloaded returns an error unless this host's KMS unwraps the present key of an encryption root, or
+// the pending one that the stream brings. ZFS can check only the present key.
+func (r *Round) checkKeyCanBeUnloaded(ctx context.Context, root string, both record.Key) error {
+	if r.Keys.TryKeys(ctx, root, record.Key{Current: both.Current}, r.ZFS.CheckKey) == nil {
+		return nil
+	}
+	return r.Keys.TryKeys(ctx, root, record.Key{Current: *both.Pending}, func(context.Context, string, []byte) error { return nil })
 }
 
 func (r *Round) writeRecords(ctx context.Context, datasets []string, key record.Key) error {

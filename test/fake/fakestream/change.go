@@ -28,6 +28,7 @@ func (p *Pool) create(s zfs.Spec, origin *node) error {
 	if d.isDisk, d.key = s.VolumeBytes > 0, s.Key; origin != nil {
 		d.origin, d.isDisk, d.key, d.data, d.version = origin, origin.of.isDisk, nil, origin.data, origin.version
 	}
+	d.isKeyLoaded = d.key != nil
 	p.datasets = append(p.datasets, d)
 	return nil
 }
@@ -182,7 +183,10 @@ func (p *Pool) ChangeKey(ctx context.Context, root string, key []byte) error {
 	})
 }
 
-// UnloadKey changes nothing.
+// UnloadKey changes only the result of KeyStates.
 func (p *Pool) UnloadKey(ctx context.Context, root string) error {
-	return p.with(ctx, "unload-key", root, func(*node) error { return nil })
+	return p.with(ctx, "unload-key", root, func(n *node) error {
+		n.isKeyLoaded = false
+		return nil
+	})
 }

@@ -35,9 +35,10 @@ type node struct {
 	bookmarks []*node
 	origin    *node
 	isDisk    bool
-	// key is set on an encryption root.
-	key   []byte
-	token string
+	// key is set on an encryption root. isKeyLoaded is true from its creation until UnloadKey.
+	key         []byte
+	isKeyLoaded bool
+	token       string
 	// base is the GUID of the newest snapshot at the start of a receive.
 	base int64
 }

@@ -77,10 +77,17 @@ func (p *Pool) KeyStates(ctx context.Context, parent string) (map[string]zfs.Key
 	states := map[string]zfs.KeyState{}
 	for _, d := range list {
 		if root := d.EncryptionRoot(); root != "" {
-			states[d.Name] = zfs.KeyState{Root: root}
+			states[d.Name] = zfs.KeyState{Root: root, Loaded: p.isKeyLoaded(root)}
 		}
 	}
 	return states, err
+}
+
+func (p *Pool) isKeyLoaded(root string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	n := p.find(root)
+	return n != nil && n.isKeyLoaded
 }
 
 // CheckKey compares a key with that of an encryption root.
