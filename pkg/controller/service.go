@@ -158,9 +158,6 @@ func New(cfg Config) (*Service, error) {
 	s.mover = move.New(move.Config{
 		Exporters: cfg.Exporters, Host: cfg.Host, Movable: cfg.Movable, Operation: cfg.Operation, Log: cfg.Log,
 	}, s.pools, s.keys, s.publisher)
-	if cfg.ManagedKey && cfg.MasterKey != nil {
-		s.publisher.SetMasterKey(cfg.MasterKey)
-	}
 	return s, nil
 }
 

@@ -34,7 +34,16 @@ func (d *daemon) completeSources() {
 	}
 	if d.cluster != nil && d.cluster.keeper != nil {
 		s.Keys = d.cluster.keeper.Problems
+	} else if d.volumes != nil {
+		s.Keys = d.keyFileProblems
 	}
+}
+
+func (d *daemon) keyFileProblems() status.Keys {
+	if err := d.volumes.Publisher().MasterKeyError(); err != nil {
+		return status.Keys{status.MasterKeyRefused: err.Error()}
+	}
+	return nil
 }
 
 // handleProblems answers api.GetProblems.

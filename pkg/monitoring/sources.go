@@ -68,7 +68,7 @@ type Sources struct {
 	SearchHost func(ctx context.Context, server string, q Search) (Matches, error)
 	// HostMetrics returns the last metrics of each host of a leading router.
 	HostMetrics func() []Families
-	// Certificate is nil without a directory, and Keys outside a cluster.
+	// Certificate is nil without a directory.
 	Certificate func() status.Certificate
 	// Machines returns the failures of the last delivery, on a holder of the CA.
 	Machines func() error

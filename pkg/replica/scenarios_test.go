@@ -192,7 +192,7 @@ func followsKeys(t *testing.T, a, b *host) {
 
 func copiesProperties(t *testing.T, a, b *host) {
 	b.must(b.SetAll(t.Context(), zfs.PoolOf(b.parent), settings("sharesmb=on")))
-	a.must(a.SetAll(t.Context(), a.parent, settings("xattr=sa com.sun:auto-snapshot=true dedup=on org:gone=soon")))
+	a.must(a.SetAll(t.Context(), a.parent, settings("xattr=sa com.sun:auto-snapshot=true dedup=on org:gone=soon tarn:keyfile=rotated")))
 	a.create("share")
 	a.sync()
 	b.wantValues(b.child("share"), "sharenfs=off sharesmb=off")
@@ -205,5 +205,5 @@ func copiesProperties(t *testing.T, a, b *host) {
 	b.wantValues(b.parent, "com.sun:auto-snapshot=true dedup=off org:gone= xattr="+xattr)
 	b.must(b.Inherit(t.Context(), b.parent, "com.sun:auto-snapshot"))
 	b.must(b.migrate(t.Context(), time.Hour))
-	a.wantValues(a.parent, "com.sun:auto-snapshot=")
+	a.wantValues(a.parent, "com.sun:auto-snapshot= tarn:keyfile=")
 }

@@ -53,7 +53,7 @@ type KMS struct {
 	Err  error
 }
 
-// Keys has the errors of a cluster's CHAP keys by reason. An empty text means success.
+// Keys has the errors of the CHAP keys by reason. An empty text means success.
 type Keys map[Reason]string
 
 // keySubject is the subject of all problems with CHAP keys.

@@ -13,6 +13,10 @@ const PropDriver = "tarn:driver"
 // CHAP master key, if the controller keeps that key in a Secret.
 const PropMasterKey = "tarn:masterkey"
 
+// PropKeyFile is like PropMasterKey, but applies to a master key from a file. It is a separate property,
+// because older versions have left PropMasterKey unchanged when such a key was rotated.
+const PropKeyFile = "tarn:keyfile"
+
 // PropZone is set on the parent dataset of a pool. Its value is the zone that the router gives the pool.
 const PropZone = "tarn:zone"
 

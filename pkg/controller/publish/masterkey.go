@@ -15,16 +15,17 @@ import (
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
-// managedKey is the CHAP master key of a Publisher with Config.ManagedKey.
-type managedKey struct {
+// masterKey is the CHAP master key of a Publisher.
+type masterKey struct {
 	mu  sync.Mutex
 	key chap.Key
 	// verdicts stores, by pool name, the result of comparing the key with the pool's recorded
 	// fingerprint. A nil error means that they match. A pool has no entry until it is compared.
 	verdicts map[string]error
+	logOnce  op.LogOnce
 }
 
-func (m *managedKey) get(poolName string) (key chap.Key, compared bool, verdict error) {
+func (m *masterKey) get(poolName string) (key chap.Key, compared bool, verdict error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	verdict, compared = m.verdicts[poolName]
@@ -35,25 +36,23 @@ func (m *managedKey) get(poolName string) (key chap.Key, compared bool, verdict 
 // A pool uses the key only after a reconcile has compared it with the pool's fingerprint. The
 // reconcile loop detects the new key and starts that reconcile.
 func (pb *Publisher) SetMasterKey(key chap.Key) {
-	pb.managed.mu.Lock()
-	defer pb.managed.mu.Unlock()
-	pb.managed.key, pb.managed.verdicts = key, map[string]error{}
+	pb.master.mu.Lock()
+	defer pb.master.mu.Unlock()
+	pb.master.key, pb.master.verdicts = key, map[string]error{}
 }
 
 // MasterKey returns the CHAP master key, or nil if no key has arrived yet.
 func (pb *Publisher) MasterKey() chap.Key {
-	if key, _, _ := pb.managed.get(""); key != nil {
-		return key
-	}
-	return pb.cfg.MasterKey
+	key, _, _ := pb.master.get("")
+	return key
 }
 
-// MasterKeyError returns an error for each pool that has rejected the managed master key. It
+// MasterKeyError returns an error for each pool that has rejected the master key. It
 // returns nil before the first comparison.
 func (pb *Publisher) MasterKeyError() error {
 	var errs []error
 	for _, name := range pb.pools.Names() {
-		_, _, verdict := pb.managed.get(name)
+		_, _, verdict := pb.master.get(name)
 		errs = append(errs, verdict)
 	}
 	return errors.Join(errs...)
@@ -75,11 +74,11 @@ func (pb *Publisher) derivesPasswords(p *pool.Pool) bool {
 
 // MasterKeyOf returns the key from which a pool's passwords are derived.
 func (pb *Publisher) MasterKeyOf(p *pool.Pool) (chap.Key, error) {
-	if !pb.cfg.ManagedKey || !pb.derivesPasswords(p) {
+	if !pb.derivesPasswords(p) {
 		return pb.cfg.MasterKey, nil
 	}
-	key, compared, verdict := pb.managed.get(p.Name)
-	if !compared {
+	key, compared, verdict := pb.master.get(p.Name)
+	if !compared && pb.cfg.ManagedKey {
 		return nil, fault.New(fault.Unavailable, "the controller has no CHAP master key yet: see the events of its pod")
 	}
 	return key, verdict
@@ -89,35 +88,59 @@ func (pb *Publisher) MasterKeyOf(p *pool.Pool) (chap.Key, error) {
 // stores the result. If the pool rejects the key, only protocols with credentials are affected, and
 // the pool's existing exports stay unchanged.
 func (pb *Publisher) AdmitMasterKey(ctx context.Context, p *pool.Pool, parent zfs.Dataset) {
-	key, compared, verdict := pb.managed.get(p.Name)
-	if key == nil || !pb.derivesPasswords(p) || compared && verdict == nil {
+	key := pb.MasterKey()
+	if key == nil || !pb.derivesPasswords(p) {
 		return
 	}
-	verdict = pb.recordFingerprint(ctx, p, parent, key.Fingerprint())
-	pb.managed.mu.Lock()
-	defer pb.managed.mu.Unlock()
-	pb.managed.verdicts[p.Name] = verdict
+	verdict := pb.checkFingerprint(ctx, p, parent, key.Fingerprint())
+	if verdict == nil {
+		verdict = pb.recordFingerprint(ctx, p, parent, key.Fingerprint())
+	}
+	pb.master.mu.Lock()
+	defer pb.master.mu.Unlock()
+	pb.master.verdicts[p.Name] = verdict
 }
 
-// recordFingerprint stores the master key's fingerprint on the parent dataset. It replaces a
-// different fingerprint only if no disk is published. To rotate the key, an administrator therefore
-// first unpublishes these volumes.
-func (pb *Publisher) recordFingerprint(ctx context.Context, p *pool.Pool, parent zfs.Dataset, fingerprint string) error {
-	old, recorded := record.ReadFingerprint(parent)
-	if old == fingerprint {
+// checkFingerprint accepts another fingerprint than the recorded one only if no disk is published.
+// To rotate the key, an administrator therefore first unpublishes these volumes.
+func (pb *Publisher) checkFingerprint(ctx context.Context, p *pool.Pool, parent zfs.Dataset, fingerprint string) error {
+	read := record.ReadKeyFileFingerprint
+	if pb.cfg.ManagedKey {
+		read = record.ReadFingerprint
+	}
+	if old, recorded := read(parent); !recorded || old == fingerprint {
 		return nil
 	}
-	if recorded {
-		used, err := pb.publishesDisk(ctx, p)
-		if err != nil {
-			return err
-		}
-		if used {
-			return fault.New(fault.Precondition, "the iSCSI or NVMe volumes of pool %q are in use with another master key: restore that key and restart the controller, or stop the pods that use them", p.Name)
-		}
+	if used, err := pb.publishesDisk(ctx, p); err != nil || !used {
+		return err
 	}
-	if err := pb.cfg.ZFS.Set(ctx, p.Parent, record.FingerprintSetting(fingerprint)); err != nil {
-		return pool.WrapError(err, "record the master key's fingerprint on %s", p.Parent)
+	return fault.New(fault.Precondition, "the iSCSI or NVMe volumes of pool %q are in use with another master key: restore that key and restart the controller, or stop the pods that use them", p.Name)
+}
+
+// recordFingerprint stores the master key's fingerprint on the parent dataset. It updates both properties,
+// because the pool can move between hosts with a Secret and hosts with a key file.
+//
+// It fails only if the fingerprint of a Secret is missing, which EarlierKeyUser relies on. Any other
+// failure is logged and retried, so that a full pool still serves its disks.
+func (pb *Publisher) recordFingerprint(ctx context.Context, p *pool.Pool, parent zfs.Dataset, fingerprint string) error {
+	var changes []zfs.Setting
+	if old, _ := record.ReadKeyFileFingerprint(parent); old != fingerprint {
+		changes = append(changes, record.KeyFileSetting(fingerprint))
+	}
+	old, recorded := record.ReadFingerprint(parent)
+	isRequired := pb.cfg.ManagedKey && old != fingerprint
+	if isRequired || recorded && old != fingerprint {
+		changes = append(changes, record.FingerprintSetting(fingerprint))
+	}
+	if changes == nil {
+		return nil
+	}
+	err := pool.WrapError(pb.cfg.ZFS.SetAll(ctx, p.Parent, changes), "record the master key's fingerprint on %s", p.Parent)
+	if isRequired {
+		return err
+	}
+	if pb.master.logOnce.IsNewError(p.Name, err) {
+		pb.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot record the master key's fingerprint, will retry")
 	}
 	return nil
 }

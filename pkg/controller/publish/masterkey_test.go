@@ -49,7 +49,7 @@ func TestMasterKeyIsRecordedBeforeItsFirstUse(t *testing.T) {
 }
 
 func TestMasterKeyOfPublishedVolumesIsProtected(t *testing.T) {
-	e := rig.New(t) // records no fingerprint, like older versions
+	e := rig.New(t) // records no fingerprint of a Secret
 	key, other := e.Config.MasterKey, chap.Key(strings.Repeat("o", chap.KeySize))
 	disk := e.MustCreate(rig.Request("disk", "iscsi"))
 	e.MustPublish(rig.To(disk, rig.NodeA))

@@ -40,11 +40,11 @@ type Publisher struct {
 
 	// gates keeps a late OpenGate from undoing the CloseGate of a drain.
 	gates     sync.Mutex
-	managed   managedKey
+	master    masterKey
 	isRemoved func(node string) bool
 }
 
 // New returns a Publisher.
 func New(cfg Config, pools *pool.Set, keys *keyring.Keyring) *Publisher {
-	return &Publisher{cfg: cfg, pools: pools, keys: keys, isRemoved: func(string) bool { return false }}
+	return &Publisher{cfg: cfg, pools: pools, keys: keys, master: masterKey{key: cfg.MasterKey, verdicts: map[string]error{}}, isRemoved: func(string) bool { return false }}
 }

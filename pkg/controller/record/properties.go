@@ -62,6 +62,16 @@ func FingerprintSetting(fingerprint string) zfs.Setting {
 	return zfs.Setting{Name: volume.PropMasterKey, Value: fingerprint}
 }
 
+// ReadKeyFileFingerprint returns the fingerprint that a master key from a file must have.
+func ReadKeyFileFingerprint(parent zfs.Dataset) (fingerprint string, recorded bool) {
+	return parent.Own(volume.PropKeyFile)
+}
+
+// KeyFileSetting returns the property that ReadKeyFileFingerprint reads.
+func KeyFileSetting(fingerprint string) zfs.Setting {
+	return zfs.Setting{Name: volume.PropKeyFile, Value: fingerprint}
+}
+
 // ReadZone returns the zone of a parent dataset, or "". A dataset below the parent inherits the zone.
 func ReadZone(d zfs.Dataset) string {
 	zone, _ := d.Value(volume.PropZone)

@@ -52,6 +52,12 @@ func (c Copy) Unpark(ctx context.Context, mountpoint string) error {
 	if err := c.completeParent(ctx, parent, tree.Incoming()); err != nil {
 		return err
 	}
+	// The master key can have been rotated since this copy was last active. Each round has compared the hosts' keys.
+	if _, isRecorded := parent.Own(volume.PropKeyFile); isRecorded {
+		if err := c.ZFS.Inherit(ctx, c.Parent, volume.PropKeyFile); err != nil {
+			return err
+		}
+	}
 	// Setting even the same value would fail while a volume's mount is busy.
 	if dir, _ := parent.Value("mountpoint"); dir != mountpoint {
 		if err := c.setMountpoint(ctx, c.Parent, mountpoint, pool["altroot"]); err != nil {
