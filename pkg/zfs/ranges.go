@@ -16,9 +16,23 @@ import (
 // ReadRanges passes the ranges of a zvol's stream to visit. The base can be a bookmark. ZFS reads all data of the
 // stream for this. The ranges are complete only if ReadRanges returns nil.
 func (c *Client) ReadRanges(ctx context.Context, s SendSpec, want sendstream.GUIDs, visit func(sendstream.Range)) error {
+	return c.parseStream(ctx, s, func(stream io.Reader) error { return sendstream.Read(stream, want, visit) })
+}
+
+// ChangedObjects returns the sorted inode numbers of the files whose content a filesystem's stream changes, among other
+// numbers. The base can be a bookmark. ZFS reads all data of the stream for this.
+func (c *Client) ChangedObjects(ctx context.Context, s SendSpec, want sendstream.GUIDs) (objects []uint64, err error) {
+	err = c.parseStream(ctx, s, func(stream io.Reader) (err error) {
+		objects, err = sendstream.ChangedObjects(stream, want)
+		return err
+	})
+	return objects, err
+}
+
+func (c *Client) parseStream(ctx context.Context, s SendSpec, parse func(io.Reader) error) error {
 	var refusal error
 	err := c.Send(ctx, s, func(stream io.Reader) error {
-		refusal = sendstream.Read(stream, want, visit)
+		refusal = parse(stream)
 		return refusal
 	})
 	if errors.Is(refusal, sendstream.ErrUnsupported) {
@@ -27,7 +41,7 @@ func (c *Client) ReadRanges(ctx context.Context, s SendSpec, want sendstream.GUI
 	return err
 }
 
-// CheckRanges returns an error if ReadRanges could miss a change on this host, or harm the zvol.
+// CheckRanges returns an error if ReadRanges or ChangedObjects could miss a change on this host, or harm the dataset.
 func (c *Client) CheckRanges(isEncrypted bool) error {
 	if err := checkSendParameters("/sys/module/zfs/parameters"); err != nil || !isEncrypted {
 		return err

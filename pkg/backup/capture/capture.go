@@ -29,11 +29,13 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/sendstream"
 )
 
 // ZFS is a part of zfs.Client.
 type ZFS interface {
 	incremental.ZFS
+	ChangedObjects(ctx context.Context, s zfs.SendSpec, want sendstream.GUIDs) ([]uint64, error)
 	Sync(ctx context.Context, dataset string) error
 	Effective(ctx context.Context, datasets, properties []string) (map[string]zfs.Dataset, error)
 	Receives(ctx context.Context, dataset string) (zfs.Receives, error)

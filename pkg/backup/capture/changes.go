@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
-	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -65,20 +64,6 @@ func (it *item) mayDiffer() bool {
 // isOutdated reports whether a backup has segments that are due for an audit, or that the target no longer wants.
 func (r *run) isOutdated(b catalog.Backup, now time.Time) bool {
 	return b.HasSegments() && (!r.Target.UsesSegments || b.Segments.IsAuditDue(now))
-}
-
-// parent returns the backup from which restic may take unchanged files. The bookmark must prove that the volume descends
-// from it, because a rollback or a promotion can bring back other content with the same ctime.
-//
-// A volume that has had a local writer gets no parent, because only the first write to a clean mapped page sets the
-// ctime (filemap_page_mkwrite in mm/filemap.c). current must have been read after the snapshot.
-func (it *item) parent(current *record.Volume) restic.Parent {
-	guid, isMarked := it.bookmark.Value("guid")
-	last := it.series.Undamaged().Newest()
-	if !isMarked || guid != last.GUID || last.Frozen == (catalog.Span{}) || current.HasHadLocalWriter() {
-		return restic.Parent{}
-	}
-	return restic.Parent{ID: last.Data, From: last.Frozen.From, To: last.Frozen.To}
 }
 
 // frozen returns the span of time within which a backup's snapshot froze the files. That instant lies between the

@@ -65,7 +65,11 @@ func (r *run) readAsJob(ctx context.Context, it *item, snapshot string) (err err
 	}
 	mount := func(dir string) error { return r.ZFS.MountAt(ctx, snapshot, dir) }
 	b.Frozen = frozen(s.snapshot, b.Time)
-	saved, err := r.Target.Repository.SaveFiles(ctx, mount, it.parent(s.volume), b.Tags(), r.progressOf(it))
+	parent, err := r.parentOf(ctx, it, s)
+	if err != nil {
+		return err
+	}
+	saved, err := r.Target.Repository.SaveFiles(ctx, mount, parent, b.Tags(), r.progressOf(it))
 	b.SetData(saved.ID, saved.ReadBytes, saved.UploadedBytes)
 	if incomplete, ok := errors.AsType[*restic.IncompleteError](err); ok {
 		b.Missing, err = incomplete.Missing, nil

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -26,12 +27,15 @@ func around(id string, instant time.Time) Parent {
 	return Parent{ID: id, From: instant.Add(-time.Minute), To: instant.Add(time.Minute)}
 }
 
+func inode(path string) uint64 { return must(os.Stat(path)).Sys().(*syscall.Stat_t).Ino }
+
 // A write to a mapped page that is dirty already changes no time, like a write within one tick of the clock.
 func TestWriteWithTheSameTimesIsSaved(t *testing.T) {
 	f, ctx, source := newFixture(t), t.Context(), t.TempDir()
 	const name = "/dir/[a]\n\xff*$HOME\u00a0"
 	ok(t, errors.Join(unix.Mount("tmpfs", source, "tmpfs", 0, ""), os.Mkdir(source+"/dir", 0o700), os.WriteFile(source+name, []byte("old old"), 0o600)))
 	defer func() { ok(t, unix.Unmount(source, unix.MNT_DETACH)) }()
+	ok(t, errors.Join(os.WriteFile(source+"/empty", nil, 0o600), os.WriteFile(source+"/same", []byte("same"), 0o600)))
 	file := must(os.OpenFile(source+name, os.O_RDWR, 0))
 	page := must(unix.Mmap(int(file.Fd()), 0, 7, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED))
 	defer func() { ok(t, errors.Join(unix.Munmap(page), file.Close())) }()
@@ -43,13 +47,18 @@ func TestWriteWithTheSameTimesIsSaved(t *testing.T) {
 	copy(page, "new new")
 	for _, c := range []struct {
 		frozen         time.Time
+		written        []uint64
 		commands, want string
 	}{
-		{now, "backup restore backup restore", "new new"},
-		{now.Add(time.Hour), "backup restore", "new old"},
-		{now.Add(-time.Hour), "backup restore", "new old"},
+		{now, nil, "backup restore backup restore", "new new"},
+		{now.Add(time.Hour), []uint64{inode(source + name)}, "backup restore backup restore", "new new"},
+		{now.Add(time.Hour), []uint64{inode(source + "/empty")}, "backup restore", "new old"},
+		{now.Add(time.Hour), []uint64{inode(source + "/same")}, "backup restore restore", "new old"},
+		{now.Add(-time.Hour), nil, "backup restore", "new old"},
 	} {
-		id := must(f.SaveFiles(ctx, bind(source), around(first, c.frozen), nil, nil)).ID
+		parent := around(first, c.frozen)
+		parent.Written = c.written
+		id := must(f.SaveFiles(ctx, bind(source), parent, nil, nil)).ID
 		equal(t, string(must(os.ReadFile(f.restored(id)+name))), c.want)
 		f.ran(c.commands)
 	}
@@ -181,6 +190,6 @@ func TestOnlyChangedFilesCountAsRead(t *testing.T) {
 	first := must(f.SaveFiles(t.Context(), bind(source), Parent{}, nil, nil))
 	frozen := must(os.Stat(f.files("snapshots/*")[0])).ModTime()
 	ok(t, os.WriteFile(source+"/b", random(20_000), 0o600))
-	second := must(f.SaveFiles(t.Context(), bind(source), Parent{first.ID, frozen, frozen}, nil, nil))
+	second := must(f.SaveFiles(t.Context(), bind(source), Parent{ID: first.ID, From: frozen, To: frozen}, nil, nil))
 	equal(t, []int64{first.ReadBytes, second.ReadBytes, second.UploadedBytes / 10_000}, []int64{50_000, 20_000, 2})
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -23,6 +24,8 @@ type Parent struct {
 	ID string
 	// The state in the snapshot was frozen at some instant between From and To.
 	From, To time.Time
+	// Written has the sorted inode numbers of files whose content may have changed since then, whatever their times are.
+	Written []uint64
 }
 
 // maxRecentBytes limits the paths to compare, because restic matches each name against all of them.
@@ -30,12 +33,13 @@ const maxRecentBytes = 256 << 10
 
 var errTooManyRecent = errors.New("too many files have changed recently")
 
-// recentFiles finds the regular files whose ctime lies between the times of a parent.
+// recentFiles finds the regular files that restic could skip although they have changed. Their ctime lies between the
+// times of the parent, or is older although the parent lists them as written.
 type recentFiles struct {
 	Parent
 	paths []string
 	bytes int
-	// changedBytes is the size of the files that have changed since Parent.From.
+	// changedBytes is the size of those files, and of the files with a later ctime.
 	changedBytes int64
 }
 
@@ -85,16 +89,29 @@ func (f *recentFiles) visit(ctx context.Context, at int, name, path string) erro
 	if err := unix.Fstatat(at, name, &s, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return err
 	}
-	switch kind, changed := s.Mode&unix.S_IFMT, time.Unix(s.Ctim.Unix()); {
-	case kind == unix.S_IFDIR:
+	switch s.Mode & unix.S_IFMT {
+	case unix.S_IFDIR:
 		return f.walk(ctx, at, name, path)
-	case kind == unix.S_IFREG && !changed.Before(f.From):
-		if f.changedBytes += s.Size; changed.After(f.To) {
-			return nil
-		}
-		if f.paths, f.bytes = append(f.paths, path), f.bytes+len(path); f.bytes > maxRecentBytes {
-			return errTooManyRecent
-		}
+	case unix.S_IFREG:
+		return f.visitFile(path, &s)
+	}
+	return nil
+}
+
+func (f *recentFiles) visitFile(path string, s *unix.Stat_t) error {
+	changed := time.Unix(s.Ctim.Unix())
+	_, isListed := slices.BinarySearch(f.Written, s.Ino)
+	hasWrittenContent := isListed && s.Size > 0
+	if changed.Before(f.From) && !hasWrittenContent {
+		return nil
+	}
+	f.changedBytes += s.Size
+	if isNoticedByRestic := changed.After(f.To); isNoticedByRestic {
+		return nil
+	}
+	f.paths, f.bytes = append(f.paths, path), f.bytes+len(path)
+	if f.bytes > maxRecentBytes {
+		return errTooManyRecent
 	}
 	return nil
 }

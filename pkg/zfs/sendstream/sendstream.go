@@ -1,6 +1,6 @@
-// Package sendstream finds the changed ranges of a zvol in the output of `zfs send`. It reads only the headers of the
-// records, so compressed and raw streams give the same ranges as plain ones. It verifies no checksum, and is meant
-// for a pipe from this host's kernel.
+// Package sendstream finds the changed ranges of a zvol, or the changed objects of a filesystem, in the output of
+// `zfs send`. It reads only the headers of the records, so compressed and raw streams give the same result as plain
+// ones. It verifies no checksum, and is meant for a pipe from this host's kernel.
 package sendstream
 
 import (
@@ -10,18 +10,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 )
 
 // ErrUnsupported means that a stream may describe changes in a way that this package cannot read.
 var ErrUnsupported = errors.New("the stream of `zfs send` has an unknown form")
-
-// Range is a part of a zvol that was written, or that is now a hole. Ranges come in no particular order.
-// A hole can be older than the base of the stream, and can reach beyond the end of the zvol.
-type Range struct {
-	Start, End int64
-	IsHole     bool
-}
 
 // GUIDs identifies the snapshots that a stream connects. From is zero for a full stream.
 type GUIDs struct{ From, To uint64 }
@@ -34,16 +26,17 @@ const (
 	typeWrite         = 3
 	typeFree          = 4
 	typeEnd           = 5
+	typeSpill         = 7
 	typeWriteEmbedded = 8
 	typeObjectRange   = 9
 )
 
 const (
-	magic      = 0x2f5bacbac
-	objsetZvol = 3
-	// A zvol has one object for its blocks, and one for its size.
-	dataObject, sizeObject = 1, 2
-	maxBlockBytes          = 16 << 20
+	magic         = 0x2f5bacbac
+	maxBlockBytes = 16 << 20
+
+	// These are the values of dmu_objset_type_t.
+	objsetFilesystem, objsetZvol = 2, 3
 
 	// The field drr_versioninfo has the kind of the stream in its two lowest bits, and the features above them.
 	singleSnapshot = 1
@@ -54,7 +47,9 @@ const (
 
 // guidOffsets has the position of drr_toguid in each type of record that can follow the first. That GUID proves
 // that the previous payload had the expected length.
-var guidOffsets = map[uint64]int{typeObject: 40, typeFreeObjects: 24, typeWrite: 40, typeFree: 32, typeEnd: 40, typeWriteEmbedded: 32, typeObjectRange: 24}
+var guidOffsets = map[uint64]int{
+	typeObject: 40, typeFreeObjects: 24, typeWrite: 40, typeFree: 32, typeEnd: 40, typeSpill: 24, typeWriteEmbedded: 32, typeObjectRange: 24,
+}
 
 type record [312]byte
 
@@ -62,14 +57,14 @@ func (r *record) uint32At(offset int) uint64 { return uint64(binary.NativeEndian
 func (r *record) uint64At(offset int) uint64 { return binary.NativeEndian.Uint64(r[offset:]) }
 func (r *record) kind() uint64               { return r.uint32At(0) }
 
-// Read passes each range of a stream to visit. The ranges are complete only if it returns nil.
-func Read(stream io.Reader, want GUIDs, visit func(Range)) error {
+// scan passes each record after the first to visit. The stream is complete only if scan returns nil.
+func scan(stream io.Reader, objset uint64, want GUIDs, visit func(*record) error) error {
 	var r record
 	from := bufio.NewReaderSize(stream, 256<<10)
 	if err := r.readAfter(0, from); err != nil {
 		return err
 	}
-	if err := r.checkBegin(want); err != nil {
+	if err := r.checkBegin(objset, want); err != nil {
 		return err
 	}
 	for r.kind() != typeEnd {
@@ -79,7 +74,7 @@ func Read(stream io.Reader, want GUIDs, visit func(Range)) error {
 		if offset, isKnown := guidOffsets[r.kind()]; !isKnown || r.uint64At(offset) != want.To {
 			return fmt.Errorf("%w: a record of type %d is unexpected", ErrUnsupported, r.kind())
 		}
-		if err := r.report(visit); err != nil {
+		if err := visit(&r); err != nil {
 			return err
 		}
 	}
@@ -104,11 +99,11 @@ func (r *record) readAfter(payloadBytes uint64, from *bufio.Reader) error {
 	return nil
 }
 
-func (r *record) checkBegin(want GUIDs) error {
+func (r *record) checkBegin(objset uint64, want GUIDs) error {
 	version, got := r.uint64At(16), GUIDs{From: r.uint64At(48), To: r.uint64At(40)}
 	switch {
-	case r.kind() != typeBegin || r.uint64At(8) != magic || r.uint32At(32) != objsetZvol:
-		return fmt.Errorf("%w: it does not begin with a zvol", ErrUnsupported)
+	case r.kind() != typeBegin || r.uint64At(8) != magic || r.uint32At(32) != objset:
+		return fmt.Errorf("%w: it does not begin with the expected kind of dataset", ErrUnsupported)
 	case version&^(harmlessFeatures<<2) != singleSnapshot:
 		return fmt.Errorf("%w: its version is %#x", ErrUnsupported, version)
 	case got != want:
@@ -131,34 +126,11 @@ func (r *record) payloadBytes() uint64 {
 			return r.uint64At(96)
 		}
 		return r.uint64At(32)
+	case typeSpill:
+		rawBytes, plainBytes := r.uint64At(40), r.uint64At(16)
+		return cmp.Or(rawBytes, plainBytes)
 	case typeWriteEmbedded:
 		return padded(r.uint32At(52))
 	}
 	return 0
-}
-
-func (r *record) report(visit func(Range)) error {
-	object, offset, length := r.uint64At(8), r.uint64At(16), r.uint64At(24)
-	switch r.kind() {
-	case typeWrite:
-		offset, length = r.uint64At(24), r.uint64At(32)
-	case typeFree, typeWriteEmbedded:
-	case typeFreeObjects:
-		if count := r.uint64At(16); object <= dataObject && count > dataObject-object {
-			return fmt.Errorf("%w: it frees the zvol's object", ErrUnsupported)
-		}
-		return nil
-	default:
-		return nil
-	}
-	isHole := r.kind() == typeFree
-	if object != dataObject && object != sizeObject || !isHole && length > maxBlockBytes {
-		return fmt.Errorf("%w: it changes %d bytes of object %d", ErrUnsupported, length, object)
-	}
-	// The hole behind the last block has the length 2^64-1.
-	start := min(offset, math.MaxInt64)
-	if end := start + min(length, math.MaxInt64-start); object == dataObject && start < end {
-		visit(Range{int64(start), int64(end), isHole})
-	}
-	return nil
 }

@@ -32,21 +32,46 @@ func (z *ZFS) CheckRanges(isEncrypted bool) error {
 	return nil
 }
 
-// ReadRanges implements backup.ZFS. It reports a change if the texts differ.
-func (z *ZFS) ReadRanges(ctx context.Context, s zfs.SendSpec, want sendstream.GUIDs, visit func(sendstream.Range)) error {
+// baseOf checks the GUIDs of a stream, and returns the text of its base.
+func (z *ZFS) baseOf(ctx context.Context, s zfs.SendSpec, want sendstream.GUIDs) (text string, err error) {
 	dataset, _, _ := zfs.CutSnapshot(s.Snapshot)
 	history, err := z.History(ctx, dataset)
 	guids := map[string]string{"": "0"}
 	for _, d := range history {
 		guids[d.Name], _ = d.Value("guid")
 	}
-	var zvol, marked string
-	z.locked(func() { zvol, marked = z.lastZvol, z.marked[guids[s.From]] })
-	switch text := z.Read(zvol); {
+	switch {
 	case err != nil || z.SendErr != nil:
-		return cmp.Or(err, z.SendErr)
+		return "", cmp.Or(err, z.SendErr)
 	case guids[s.From] != fmt.Sprint(want.From) || guids[s.Snapshot] != fmt.Sprint(want.To):
-		return errors.New("the stream has other GUIDs")
+		return "", errors.New("the stream has other GUIDs")
+	}
+	z.locked(func() { text = z.marked[guids[s.From]] })
+	return text, nil
+}
+
+// FileInode is the inode number of the one file in a fake filesystem.
+const FileInode = 2
+
+// ChangedObjects implements backup.ZFS. It reports the file if the texts differ.
+func (z *ZFS) ChangedObjects(ctx context.Context, s zfs.SendSpec, want sendstream.GUIDs) ([]uint64, error) {
+	marked, err := z.baseOf(ctx, s, want)
+	var text string
+	z.locked(func() { text = z.frozen[s.Snapshot] })
+	if err != nil || text == marked {
+		return nil, err
+	}
+	return []uint64{FileInode}, nil
+}
+
+// ReadRanges implements backup.ZFS. It reports a change if the texts differ.
+func (z *ZFS) ReadRanges(ctx context.Context, s zfs.SendSpec, want sendstream.GUIDs, visit func(sendstream.Range)) error {
+	marked, err := z.baseOf(ctx, s, want)
+	var zvol string
+	z.locked(func() { zvol = z.lastZvol })
+	switch text := z.Read(zvol); {
+	case err != nil:
+		return err
 	case text == marked, z.OmitsChanges && s.From != "":
 	case text == "":
 		visit(sendstream.Range{End: math.MaxInt64, IsHole: true})
