@@ -33,7 +33,7 @@ var withoutPlugin = strings.NewReplacer("kubectl tarn ", "tarn ", "restore -A", 
 func (h *host) commands(page, heading string) []string {
 	h.Helper()
 	// The other commands of the setup need systemd or a cluster.
-	lines := slices.DeleteFunc(slices.Collect(strings.Lines(h.script(page, heading))), func(line string) bool {
+	lines := slices.DeleteFunc(slices.Collect(strings.Lines(markdown.Unchain(h.script(page, heading)))), func(line string) bool {
 		return !slices.ContainsFunc([]string{"tarn backup ", "restic ", "jq ", "cat "}, func(start string) bool { return strings.HasPrefix(line, start) })
 	})
 	if len(lines) == 0 {

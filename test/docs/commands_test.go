@@ -69,7 +69,8 @@ func tools() map[string]func(*reader, []string) error {
 		"mkdir":       nil,
 		"mv":          nil,
 		"sort":        flags("-u"),
-		"cut":         flags("-f"),
+		"set":         flags("-o"),
+		"sed":         flags("-n"),
 		"cd":          nil,
 		"chmod":       nil,
 		"test":        nil,
@@ -157,8 +158,9 @@ func (r *reader) kubectl(args []string) error {
 			if err := r.exists(args[i+1]); err != nil {
 				return err
 			}
-		case strings.HasPrefix(a, "--from-file=") && !strings.HasSuffix(a, "=/dev/stdin"):
-			if err := r.exists(strings.Replace(strings.TrimPrefix(a, "--from-file="), "$HOME/", "~/", 1)); err != nil {
+		case strings.HasPrefix(a, "--from-file="):
+			file := a[strings.LastIndex(a, "=")+1:]
+			if err := r.exists(strings.Replace(file, "$HOME/", "~/", 1)); err != nil {
 				return err
 			}
 		case args[0] == "kustomize" && i == 1:

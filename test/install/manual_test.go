@@ -74,7 +74,7 @@ func commands(t *testing.T, page string) map[string][]string {
 	for _, b := range doc.Blocks {
 		if b.Language != "yaml" && b.Language != "text" && b.Language != "mermaid" {
 			anchor := doc.Headings[b.Section-1]
-			sections[anchor] = append(sections[anchor], strings.Split(strings.TrimSpace(strings.ReplaceAll(b.Text, "\\\n", "")), "\n")...)
+			sections[anchor] = append(sections[anchor], strings.Split(strings.TrimSpace(strings.ReplaceAll(markdown.Unchain(b.Text), "\\\n", "")), "\n")...)
 		}
 	}
 	return sections

@@ -97,7 +97,7 @@ func (c *cluster) sectionOf(path, title string, edits ...string) act {
 		for _, block := range markdown.Parse(string(page)).Section(markdown.Anchor(title)) {
 			blocks[block.Language] += block.Text
 		}
-		script := strings.ReplaceAll(blocks["console"], "\\\n", "")
+		script := strings.ReplaceAll(markdown.Unchain(blocks["console"]), "\\\n", "")
 		if script == "" {
 			return "", fmt.Errorf("the section %q is missing, or has no commands", title)
 		}

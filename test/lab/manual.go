@@ -28,7 +28,7 @@ func (c *Cluster) Lines(section string, n int) (lines []string) {
 	c.T.Helper()
 	block := c.block(section, n)
 	if !block.IsTranscript() {
-		return strings.Split(strings.TrimSpace(block.Text), "\n")
+		return strings.Split(strings.TrimSpace(markdown.Unchain(block.Text)), "\n")
 	}
 	for _, entry := range block.Entries() {
 		lines = append(lines, entry.Input)

@@ -1,6 +1,9 @@
 package markdown
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 const prompt = "$ "
 
@@ -15,6 +18,12 @@ type Entry struct {
 
 // IsTranscript reports whether the block shows output. Its commands then start with "$ ".
 func (b Block) IsTranscript() bool { return strings.Contains("\n"+b.Text, "\n"+prompt) }
+
+// Unchain removes each && at the end of a line, and the indentation of the next line. A test that runs each line by
+// itself, or with `bash -e`, then stops at the first failure, as the chain does.
+func Unchain(text string) string { return chainLink.ReplaceAllString(text, "\n") }
+
+var chainLink = regexp.MustCompile(` &&\n *`)
 
 // Entries splits a shell block into its command lines. Only those of a transcript have output.
 func (b Block) Entries() []Entry {
