@@ -9,8 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/command/client"
 	"github.com/tarn-csi/tarn/pkg/command/keyexport"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/machines/keysave"
 )
 
 func keysExportCommand() *cobra.Command {
@@ -32,7 +35,11 @@ The exit status is 1 if a pool or a wrapped key cannot be read.`,
 	out := bindOutput(c)
 	out.allowFile()
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		volumes, err := openVolumes(c, flags)
+		cfg, err := loadConfig(c, flags)
+		if err != nil {
+			return err
+		}
+		volumes, err := client.OpenPassive(cfg, quiet.Logger())
 		if err != nil {
 			return err
 		}
@@ -46,6 +53,9 @@ The exit status is 1 if a pool or a wrapped key cannot be read.`,
 		}
 		kept, err := keyexport.Update(c.Context(), path, list, time.Now())
 		if err == nil {
+			if err := keysave.RecordExport(cfg.StateDir, list, time.Now()); err != nil {
+				c.PrintErrln("warning: cannot record which keys are exported, so Tarn cannot report their changes:", err)
+			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s has %d current and %d earlier entries. Keep a copy outside this host.\n", path, len(list), kept)
 		}
 		return errors.Join(err, unreadable)

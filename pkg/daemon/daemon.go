@@ -307,6 +307,7 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 		d.work.Go(func() error { return hosted.run(background) })
 	}
 	d.startRebind(background, replicas)
+	d.watchSaves(background)
 	d.completeSources()
 	d.startHostAPI(background, replicas)
 	d.serveRouters(ctx, forRouters)

@@ -75,6 +75,8 @@ type Sources struct {
 	// CutOff returns the reason why a machine that has joined by token gets no updates.
 	CutOff func() error
 	Keys   func() status.Keys
+	// UnsavedKeys returns the changes since the keys were last saved or exported.
+	UnsavedKeys func() status.UnsavedKeys
 	// CSIDriver returns the fields of the cluster's CSIDriver object.
 	CSIDriver func() []status.DriverField
 	// Children lists the running child processes, with secrets masked.

@@ -23,6 +23,7 @@ type Host struct {
 	// CutOff is the reason why this machine gets no updates from the others.
 	CutOff      error
 	Keys        Keys
+	UnsavedKeys UnsavedKeys
 	KMS         []KMS
 	Reconcile   *report.Reconcile
 	Replication Replication
@@ -53,6 +54,16 @@ type KMS struct {
 	Err  error
 }
 
+// UnsavedKeys names the keys that have changed since `tarn keys save`, and since `tarn keys export`.
+type UnsavedKeys struct{ Save, Export error }
+
+func (u UnsavedKeys) examine() Results {
+	return Results{
+		rule("saved keys", when(u.Save != nil, KeysNotSaved, "keys changed since the last save", "%v", u.Save)),
+		rule("exported keys", when(u.Export != nil, KeysNotSaved, "keys changed since the last export", "%v", u.Export)),
+	}
+}
+
 // Keys has the errors of the CHAP keys by reason. An empty text means success.
 type Keys map[Reason]string
 
@@ -74,7 +85,7 @@ func (h Host) Examine(now time.Time) Results {
 	ready.IsUnknown = h.Reconcile != nil && h.Reconcile.Ended.IsZero() // a slow start needs no event
 	l := slices.Concat(
 		Results{rule("daemon", when(h.Stuck != nil, DaemonStuck, "stuck", "%v", h.Stuck)), ready, h.Certificate.examine(now)},
-		h.Keys.Examine(), h.Replication.Examine(now), h.Failover.Examine(now), h.Fleet.examine())
+		h.Keys.Examine(), h.UnsavedKeys.examine(), h.Replication.Examine(now), h.Failover.Examine(now), h.Fleet.examine())
 	l = append(l, rule("machines", when(h.Machines != nil, MachineOutdated, "machine outdated", "%v", h.Machines),
 		when(h.CutOff != nil, MachineCutOff, "machine cut off", "%v", h.CutOff)))
 	for _, k := range h.KMS {

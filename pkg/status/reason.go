@@ -27,6 +27,7 @@ const (
 	KeyServiceUnavailable Reason = "KeyServiceUnavailable"
 	KMSUnhealthy          Reason = "KMSUnhealthy"
 	RelockPostponed       Reason = "RelockPostponed"
+	KeysNotSaved          Reason = "KeysNotSaved"
 )
 
 // The reasons about pools and servers.
@@ -120,6 +121,7 @@ var reasons = map[Reason]struct {
 	KeyServiceUnavailable: {Critical, ""},
 	KMSUnhealthy:          {Warning, "see `tarn keys status`, and do not reboot this host"},
 	RelockPostponed:       {Warning, "repair the KMS that `tarn keys status` names, and Tarn locks them"},
+	KeysNotSaved:          {Warning, ""},
 
 	PoolUnlisted:    {Warning, "look for slow disks in `zpool status`"},
 	PoolNearlyFull:  {Warning, "add space, or see `tarn volumes --sort used` and `tarn orphans`"},

@@ -48,6 +48,11 @@ func TestKeyProceduresOfTheManual(t *testing.T) {
 	follow("rotate-the-key-of-the-kms")
 	follow("replace-the-key-of-a-volume")
 	follow("move-keys-to-another-kms")
+	lastExport := filepath.Join(host.Daemon.Dir, "state/last-export.json")
+	defer os.Remove(lastExport)
+	if _, err := os.Stat(lastExport); err != nil {
+		t.Errorf("the export is not recorded: %v", err)
+	}
 	a.Replace()
 
 	realhost.Sh(t, "zfs", "inherit", "tarn:key", l.datasetName())

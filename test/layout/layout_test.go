@@ -39,7 +39,7 @@ var layers = [][]string{
 
 	// The membership of machines.
 	{"pkg/command/join", "pkg/machines/authority"},
-	{"pkg/machines/member"},
+	{"pkg/machines/keysave", "pkg/machines/member"},
 	{"pkg/machines", "pkg/machines/store", "pkg/machines/token"},
 
 	// The router.

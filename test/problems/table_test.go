@@ -35,6 +35,7 @@ type state struct {
 	expires         time.Time
 	machines        error
 	keys            status.Keys
+	unsaved         status.UnsavedKeys
 	kms             kms.Status
 	reconciled      report.Reconcile
 	pool            report.Pool
@@ -84,7 +85,7 @@ func (s *state) sources() monitoring.Sources {
 		Stuck: always(s.stuck), Ready: always(s.notReady), Children: always([]run.Child{}), Log: quiet.Logger(),
 		Operations: map[string]func() []op.Running{"storage": always([]op.Running{s.operation})},
 		CSIDriver:  always([]status.DriverField{s.field}), Certificate: always(status.Certificate{File: "tls.crt", Expires: s.expires, IsMissing: s.expires.IsZero()}), Machines: always(s.machines),
-		CutOff: always(s.cutOff), AddressChange: always(s.addressChange),
+		CutOff: always(s.cutOff), AddressChange: always(s.addressChange), UnsavedKeys: always(s.unsaved),
 		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.reconciled), Backups: always([]report.BackupTarget{s.target}),
 		Replicas: always([]report.Replica{s.replica}), Standby: s.standby, Failover: always(s.failover),
 		Schedules: always(map[string]error{s.volume.ID: s.schedule}), Isolation: always(s.isolation), MissingPaths: always(s.paths),
@@ -194,6 +195,8 @@ var table = []row{
 	{"CertificateExpiring", warning, "certificate expires soon", ofHost, func(s *state) { s.expires = time.Now().Add(89 * day) }},
 	{"CertificateExpired", critical, "certificate expired", ofHost, func(s *state) { s.expires = time.Now().Add(-time.Hour) }},
 	ofKeys("MasterKeyMissing"), ofKeys("MasterKeyRefused"), ofKeys("KeyServiceUnavailable"),
+	{"KeysNotSaved", warning, "keys changed since the last save", ofHost, func(s *state) { s.unsaved.Save = errCause }},
+	{"KeysNotSaved", warning, "keys changed since the last export", ofHost, func(s *state) { s.unsaved.Export = errCause }},
 	{"KMSUnhealthy", warning, "KMS vault unhealthy", ofHost, func(s *state) { s.kms.Err = errCause }},
 	{"RelockPostponed", warning, "1 volume of pool tank not relocked", ofHost, func(s *state) { s.pool.PostponedRelocks = []string{"tank/data"} }},
 

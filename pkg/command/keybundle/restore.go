@@ -64,6 +64,7 @@ func (m Machine) Restore(ctx context.Context, b Bundle, o Options) error {
 	if err = errors.Join(err, m.restoreCA(ctx, b.Authority, o.HoldCA)); err != nil {
 		return fmt.Errorf("some keys are not restored: keep the file, and repeat the command after you have corrected this:\n%w", err)
 	}
+	m.recordSave(ctx, b, true)
 	return nil
 }
 
@@ -150,16 +151,21 @@ func (m Machine) restoreSharedCA(text []byte) error {
 	return m.createFile(filepath.Join(m.cfg.HostRoot, machines.SharedCAFile(m.cfg)), text)
 }
 
+func (m Machine) canHoldCA() bool { return len(m.cfg.Hosts) > 0 && m.cfg.KeyService.Dir == "" }
+
+// holdsCA reports whether this machine has the CA, or has the list and so should have it.
+func (m Machine) holdsCA() bool {
+	_, err := os.Stat(machines.AuthorityFile(m.cfg))
+	return m.canHoldCA() && (m.cfg.Origin.ListsHosts || !errors.Is(err, os.ErrNotExist))
+}
+
 func (m Machine) restoreCA(ctx context.Context, saved []byte, isRequested bool) error {
-	_, statErr := os.Stat(machines.AuthorityFile(m.cfg))
-	holdsNone := errors.Is(statErr, os.ErrNotExist)
-	canHold := len(m.cfg.Hosts) > 0 && m.cfg.KeyService.Dir == ""
 	switch {
-	case isRequested && (saved == nil || !canHold):
+	case isRequested && (saved == nil || !m.canHoldCA()):
 		return errors.New("--hold-ca needs keys that were saved on a holder, and a machine that has joined by token")
 	case saved == nil:
 		return nil
-	case !canHold || !isRequested && !m.cfg.Origin.ListsHosts && holdsNone:
+	case !isRequested && !m.holdsCA():
 		m.printf("skipped the CA: restore it in a router's pod or on the first host, or pass --hold-ca on a host that has joined")
 		return nil
 	}
@@ -178,15 +184,20 @@ func (m Machine) restoreCA(ctx context.Context, saved []byte, isRequested bool) 
 	return err
 }
 
-// restoreCAFile does the work of a daemon that is not running.
 func (m Machine) restoreCAFile(ctx context.Context, saved []byte) error {
+	holder, err := m.stoppedHolder()
+	if err != nil {
+		return err
+	}
+	return holder.Restore(ctx, saved)
+}
+
+// stoppedHolder returns the service of a daemon that is not running.
+func (m Machine) stoppedHolder() (*authority.Service, error) {
 	id, err := member.Open(m.cfg, &certs.Source{})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	holder, err := authority.ConfigOf(m.cfg, id, quiet.Logger())
-	if err != nil {
-		return err
-	}
-	return authority.New(holder).Restore(ctx, saved)
+	cfg, err := authority.ConfigOf(m.cfg, id, quiet.Logger())
+	return authority.New(cfg), err
 }

@@ -36,6 +36,7 @@ func (m Machine) Save(ctx context.Context, out io.Writer, passphrase string) err
 		return fmt.Errorf("cannot write the keys: %w", err)
 	}
 	m.describe(b)
+	m.recordSave(ctx, b, len(b.Missing) > 0)
 	if len(b.Missing) > 0 {
 		return errors.New("the saved keys are incomplete: keep your earlier file, and repeat the command after you have corrected this:\n" + strings.Join(b.Missing, "\n"))
 	}

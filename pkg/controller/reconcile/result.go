@@ -170,6 +170,7 @@ func withConditions(list []report.Volume, conditions ...volume.Condition) []repo
 func (rc *Reconciler) volumeResult(ctx context.Context, state *pass, p *pool.Pool, rec *record.Volume, v health.Observation) report.Volume {
 	e := report.Volume{Entry: rc.observer.Entry(p, rec, record.Descendants{}, state.after)}
 	e.Locked = state.isLocked(rec.Dataset.Name)
+	e.KeyRecord, _ = rec.Dataset.Own(volume.PropKey)
 	e.NeedsServer = !rec.Policy.LocalAccess || len(rec.NetworkNodes()) > 0
 	if err := state.exportErrs[rec.UUID]; err != nil {
 		e.Trouble = err.Error()

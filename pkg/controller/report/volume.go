@@ -101,6 +101,8 @@ type Volume struct {
 	Trouble string
 	// NeedsServer is false for a volume with local access that no node uses over the network.
 	NeedsServer bool `json:"-"`
+	// KeyRecord is the value of volume.PropKey, or "".
+	KeyRecord string `json:"-"`
 }
 
 // Published reports whether the volume is published to any node.

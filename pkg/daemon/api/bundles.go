@@ -7,12 +7,14 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/authority"
+	"github.com/tarn-csi/tarn/pkg/machines/keysave"
 )
 
 // These are the calls of `tarn keys save` and `tarn keys restore`. They use HolderSocket.
 const (
 	CollectSecrets admin.Method[admin.None, admin.None, Collection]      = "keys/collect"
 	RestoreCA      admin.Method[json.RawMessage, admin.None, admin.None] = "keys/restore-ca"
+	RecordSave     admin.Method[keysave.Save, admin.None, admin.None]    = "keys/record-save"
 )
 
 // Collection holds the CA with its roster, and the secrets of the hosts that have answered.
@@ -34,5 +36,8 @@ func HandleBundles(commands *admin.Server, holder *authority.Service) {
 	})
 	onHolder(commands, holder, RestoreCA, func(ctx context.Context, saved json.RawMessage) (admin.None, error) {
 		return admin.None{}, holder.Restore(ctx, saved)
+	})
+	onHolder(commands, holder, RecordSave, func(ctx context.Context, save keysave.Save) (admin.None, error) {
+		return admin.None{}, holder.Saves().Record(ctx, save)
 	})
 }

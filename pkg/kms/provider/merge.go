@@ -31,3 +31,12 @@ func Merge(ctx context.Context, path, more string) (added bool, err error) {
 	})
 	return added && err == nil, err
 }
+
+// KeyIDs returns the IDs of the keys in the text of a key file.
+func KeyIDs(text string) (ids []string, _ error) {
+	keys, err := parseKeys(text)
+	for _, k := range keys {
+		ids = append(ids, k.id())
+	}
+	return ids, err
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/machines"
+	"github.com/tarn-csi/tarn/pkg/machines/keysave"
 	"github.com/tarn-csi/tarn/pkg/machines/store"
 )
 
@@ -28,6 +29,8 @@ type state struct {
 	// Overruled has the fingerprints of the later CAs that a user has abandoned by restoring this one. Hosts remember
 	// them, which is then no problem.
 	Overruled []string `json:"overruled,omitempty"`
+	// LastSave is not in the roster, because its digests would let each node guess the passwords of backup targets.
+	LastSave *keysave.Save `json:"lastSave,omitempty"`
 
 	// shared is the roster's settings.
 	shared config.Config

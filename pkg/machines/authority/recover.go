@@ -160,7 +160,7 @@ func (s *state) history() (list []machines.Record) {
 	return list
 }
 
-// become switches to the state of another CA, and carries over the settings and the removals.
+// become switches to the state of another CA, and carries over the settings, the removals and the last save.
 // isSuccessor means that the other CA is the newer one. If it has admitted a removed machine again, that removal is dropped.
 func (s *state) become(next *state, isSuccessor bool) error {
 	for _, r := range s.Roster {
@@ -178,6 +178,7 @@ func (s *state) become(next *state, isSuccessor bool) error {
 			}
 		}
 	}
+	next.LastSave = s.LastSave
 	*s = *next
 	return nil
 }

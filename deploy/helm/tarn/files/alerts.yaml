@@ -373,6 +373,13 @@ groups:
         annotations:
           summary: No storage host updates {{ $labels.instance }}
           description: The hosts are down, have new addresses or refuse this machine. Run `tarn check` there for the remedy.
+      - alert: TarnKeysNotSaved
+        expr: tarn_problems{reason="KeysNotSaved"} > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Keys on {{ or $labels.storage_host $labels.instance }} have changed since they were saved
+          description: A recovery would lack the new keys. `tarn check` names them. Repeat `tarn keys save` or `tarn keys export`.
       - alert: TarnCHAPKeysUnusable
         expr: tarn_problems{reason=~"MasterKeyMissing|MasterKeyRefused|MasterKeyDiffers|KeyServiceUnavailable"} > 0
         for: 5m
