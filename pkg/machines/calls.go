@@ -80,6 +80,9 @@ type Proposal struct {
 	KeyFingerprint string `json:"keyFingerprint,omitempty"`
 	// Challenge is a random text for Application.Proof. Version 0.4.0 sends neither.
 	Challenge string `json:"challenge,omitempty"`
+	// CA and Overruled are those of the Grant that will follow. Version 0.5.0 sends neither.
+	CA        []byte   `json:"ca,omitempty"`
+	Overruled []string `json:"overruled,omitempty"`
 }
 
 // Application accepts a proposal.
@@ -97,6 +100,8 @@ type Grant struct {
 	CA          []byte `json:"ca"`
 	Certificate []byte `json:"certificate"`
 	Roster      Roster `json:"roster"`
+	// Overruled has the fingerprints of the later CAs that a user has abandoned by restoring this one.
+	Overruled []string `json:"overruled,omitempty"`
 }
 
 // Welcome completes a join.

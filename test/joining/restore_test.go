@@ -169,7 +169,7 @@ func TestPodsReportTheirReturnToAReplacedCA(t *testing.T) {
 			saved := r.save()
 			r.remove("n")
 			r.revert(etcd)
-			r.follow(a, n)
+			r.followBlindly(a, n)
 			s.has(r.Problem(), "a has returned to a CA that was replaced")
 			s.has(r.Problem(), "a refuses n")
 			if hasKeys {
@@ -314,7 +314,7 @@ func TestTheNewestKeysKeepAnAllowedHost(t *testing.T) {
 	})
 }
 
-func TestARevivedCAThatIsReplacedAgainIsReported(t *testing.T) {
+func TestARevivedCAThatIsReplacedAgainIsRefused(t *testing.T) {
 	simulate(t, func(s *site) {
 		r, a, n := s.cluster()
 		saved := r.save()
@@ -327,8 +327,7 @@ func TestARevivedCAThatIsReplacedAgainIsReported(t *testing.T) {
 		r.replaceCA()
 		r.follow(a, n)
 		r.revert(etcd)
-		r.follow(a, n)
-		s.has(r.Problem(), "has returned to a CA that was replaced")
+		s.has(a.enroll(r), refusal)
 	})
 }
 
@@ -364,9 +363,9 @@ func TestASuccessorKeepsALaterAllowance(t *testing.T) {
 		r.follow(a, n)
 		saved := r.save()
 		r.revert(etcd)
-		r.follow(a, n)
+		r.followBlindly(a, n)
 		s.must(r.Allow(s.Context(), "n"))
-		r.follow(a, n)
+		r.followBlindly(n)
 		s.must(n.connect(a))
 		s.must(r.Restore(s.Context(), saved))
 		r.follow(a, n)

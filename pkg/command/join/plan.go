@@ -145,6 +145,9 @@ func (h Host) review(ctx context.Context, p *plan, r Request, proposal machines.
 	if p.identity, err = member.Open(p.after, &certs.Source{}); err != nil {
 		return a, err
 	}
+	if err := p.identity.CheckNotReplaced(proposal.CA, proposal.Overruled); err != nil {
+		return a, err
+	}
 	if p.leaves(r.Token) && !r.ReplaceCA {
 		return a, errors.New("this machine has joined another CA: restore that CA with `tarn keys restore`, or pass --replace-ca")
 	}

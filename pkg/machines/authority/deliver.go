@@ -38,7 +38,7 @@ func (v visit) problem() error {
 	return v.conflict
 }
 
-// findConflicts returns an error if a host reports a later CA, or a removal that this state lacks.
+// findConflicts returns an error if a host reports a removal that this state lacks, or a later CA that it has left under version 0.5.0.
 // The holder cannot adopt such records, because another CA has signed them.
 func (s *state) findConflicts(v visit) (replaced error) {
 	if slices.ContainsFunc(v.Successors, func(ca string) bool { return !slices.Contains(s.Overruled, ca) }) {
@@ -102,7 +102,7 @@ func call[Request, Result any](ctx context.Context, a *Service, s *state, h conf
 	client, err := s.CA.HolderClient(a.cfg.Name, func(leaf *x509.Certificate) error {
 		subject, _ := certs.SubjectOf(leaf)
 		if subject.Role != certs.Host || subject.Name != h.ID() || leaf.CheckSignatureFrom(s.CA.Certificate()) != nil {
-			return fmt.Errorf("the machine has no certificate for %s from this CA: invite it again, or run `tarn keys restore` if this CA is not the newest", h.Name)
+			return fmt.Errorf("the machine has no certificate for %s from this CA: invite it again, or run `tarn keys restore` if this CA is not the newest, or `tarn machines replace-ca` if you have no newer keys", h.Name)
 		}
 		return s.Roster.Admit(subject)
 	})

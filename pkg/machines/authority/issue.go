@@ -20,7 +20,7 @@ func (s *state) issue(m certs.Subject, publicKey []byte) (g machines.Grant, err 
 	if err := s.Roster.Admit(m); err != nil {
 		return g, err
 	}
-	g.CA, g.Roster = s.CA.Certificate().Raw, s.Roster.Shared()
+	g.CA, g.Roster, g.Overruled = s.CA.Certificate().Raw, s.Roster.Shared(), s.Overruled
 	g.Certificate, err = s.CA.Issue(m, publicKey, s.addressesOf(m))
 	return g, err
 }

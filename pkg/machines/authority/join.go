@@ -98,6 +98,7 @@ func (a *Service) admit(ctx context.Context, conn *grpc.ClientConn, tokenID, add
 		return err
 	}
 	proposal := machines.Proposal{Role: i.Role, Name: i.Name, Time: time.Now(), Settings: s.Roster.Settings(), Challenge: rand.Text()}
+	proposal.CA, proposal.Overruled = s.CA.Certificate().Raw, s.Overruled
 	if key != nil {
 		proposal.KeyFingerprint = key.Fingerprint()
 	}

@@ -2,6 +2,8 @@ package member
 
 import (
 	"bytes"
+	"errors"
+	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/machines"
 )
@@ -34,6 +36,24 @@ func (s *state) switchCA(ca []byte) (remembered machines.Roster) {
 	}
 	s.CA, s.Roster, s.Former = ca, s.Roster.Removed(), former[max(0, len(former)-maxFormerCAs):]
 	return remembered
+}
+
+var errReplacedCA = errors.New("this machine refuses its holder's CA, which `tarn machines replace-ca` has replaced: " +
+	"run `tarn keys restore` with the newest keys, or else replace the CA again")
+
+// CheckNotReplaced returns an error if the machine would switch to a CA whose successor it has had, because a
+// thief can have the older one. overruled is that of machines.Grant.
+func (id *Identity) CheckNotReplaced(ca []byte, overruled []string) error {
+	return id.state.Load().checkNotReplaced(ca, overruled)
+}
+
+func (s *state) checkNotReplaced(ca []byte, overruled []string) error {
+	isSuccessor := func(f formerCA) bool { return f.Roster.HasReplaced(ca) && !slices.Contains(overruled, f.Fingerprint) }
+	present := formerCA{machines.Fingerprint(s.CA), s.Roster}
+	if !bytes.Equal(s.CA, ca) && (isSuccessor(present) || slices.ContainsFunc(s.Former, isSuccessor)) {
+		return errReplacedCA
+	}
+	return nil
 }
 
 // successors returns machines.HostState.Successors.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -38,6 +39,8 @@ type Identity struct {
 	// mu serializes the changes. Each replaces the whole state, so readers never wait for a disk.
 	mu    sync.Mutex
 	state atomic.Pointer[state]
+	// isRefusingCA is true if the last grant of the key service was from a replaced CA.
+	isRefusingCA atomic.Bool
 }
 
 // Open reads the identity, which is empty if the file is missing, and keeps it current in source. In a
@@ -142,19 +145,26 @@ func (id *Identity) Enroll(issue func(publicKey []byte) (machines.Grant, error))
 
 // EnrollJSON is like Enroll for the response of the key service.
 func (id *Identity) EnrollJSON(fetch func(publicKey []byte) ([]byte, error)) error {
-	return id.Enroll(func(publicKey []byte) (g machines.Grant, err error) {
+	err := id.Enroll(func(publicKey []byte) (g machines.Grant, err error) {
 		text, err := fetch(publicKey)
 		if err == nil {
 			err = json.Unmarshal(text, &g)
 		}
 		return g, err
 	})
+	if err == nil || errors.Is(err, errReplacedCA) {
+		id.isRefusingCA.Store(err != nil)
+	}
+	return err
 }
 
-// Install stores a certificate. A host keeps its removals, even if the CA is another one. Other machines take only
+// Install stores a certificate, unless its CA was replaced. A host keeps its removals, even if the CA is another one. Other machines take only
 // the grant's records, because no holder reads theirs: a record that only they had would lock out a host silently.
 func (id *Identity) Install(key certs.Key, g machines.Grant) error {
 	return id.change(func(s *state) (bool, error) {
+		if err := s.checkNotReplaced(g.CA, g.Overruled); err != nil {
+			return false, err
+		}
 		var remembered machines.Roster
 		if id.isHost {
 			remembered = s.switchCA(g.CA)

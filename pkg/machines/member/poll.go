@@ -59,8 +59,11 @@ func (s *Settings) Poll(ctx context.Context, log logrus.FieldLogger, options ...
 	})
 }
 
-// Problem returns the reason why Poll cannot keep this machine current, or nil.
+// Problem returns the reason why Poll or the key service cannot keep this machine current, or nil.
 func (s *Settings) Problem() error {
+	if s.Identity.isRefusingCA.Load() {
+		return errReplacedCA
+	}
 	if err := s.problem.Load(); err != nil {
 		return *err
 	}
