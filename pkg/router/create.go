@@ -14,7 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/reassign"
-	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	driver "github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/router/hosts"
 	"github.com/tarn-csi/tarn/pkg/router/placement"
@@ -149,7 +149,7 @@ func (c *creation) inSelectedPool(ctx context.Context) error {
 			if isListedAgain {
 				spareBytes = list[slices.IndexFunc(list, func(other candidate) bool { return other.Name == pool })].neededBytes(bytes)
 			}
-			if err = c.sendUnless(ctx, p, c.checkSettings(p), spareBytes); errors.Is(err, trash.ErrSpared) {
+			if err = c.sendUnless(ctx, p, c.checkSettings(p), spareBytes); errors.Is(err, room.ErrSpared) {
 				return false, placement.ErrDeferred
 			}
 			return !errors.Is(err, hosts.ErrNotSent), err
