@@ -192,7 +192,7 @@ func (s *Service) filesystemHealth(ctx context.Context, list *conditions, r *rec
 
 // probeMount checks that the filesystem at path responds. It gives up before the caller's
 // deadline, so that the caller has time to report the timeout. If too many earlier queries
-// to the server are stuck, probeMount reports the server as unresponsive without sending a
+// of the path are stuck, probeMount reports the server as unresponsive without sending a
 // new query.
 func (s *Service) probeMount(ctx context.Context, server, path string) (unresponsive bool, err error) {
 	limit := aliveTimeout
@@ -201,7 +201,7 @@ func (s *Service) probeMount(ctx context.Context, server, path string) (unrespon
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	err = s.operations.Do(ctx, op.Spec{What: "health of " + server, Group: queryGroup(server)}, func(ctx context.Context) error {
+	err = s.operations.Do(ctx, op.Spec{What: "health of " + server, Group: queryGroup(server), Subject: path}, func(ctx context.Context) error {
 		return s.host.Alive(ctx, path)
 	})
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, fault.Unavailable), err

@@ -29,7 +29,8 @@ func (s *Service) keeperOf(r *record.Stage) attach.PathKeeper {
 // RestorePaths implements paths.Node. It takes no lock, because a call that holds the volume's lock may be
 // waiting for the missing path.
 func (v Staged) RestorePaths(ctx context.Context, listed *record.Stage) error {
-	return v.s.operations.Do(ctx, op.Spec{What: "restore paths", Group: "paths to " + serverOf(listed.Target)}, func(ctx context.Context) error {
+	spec := op.Spec{What: "restore paths", Group: "paths to " + serverOf(listed.Target), Subject: listed.VolumeID}
+	return v.s.operations.Do(ctx, spec, func(ctx context.Context) error {
 		r, err := v.s.records.ReadStage(listed.VolumeID, listed.StagingPath) // it may be unstaged by now
 		keeper := v.s.keeperOf(r)
 		if keeper == nil {

@@ -24,12 +24,12 @@ type Stats struct {
 // lock and changes nothing. It returns when ctx ends, even if the server hangs.
 //
 // It returns fault.NotFound if the volume is not at path. It returns fault.Unavailable if
-// the filesystem fails, the disk is gone, or too many queries to the same server are stuck.
+// the filesystem fails, the disk is gone, or too many queries of the volume are stuck.
 func (s *Service) Stats(ctx context.Context, volumeID, path string) (Stats, error) {
 	if err := checkVolumePath(volumeID, path); err != nil {
 		return Stats{}, err
 	}
-	query := s.operations.Runner(op.Spec{What: "NodeGetVolumeStats", Group: queryGroup(s.volumeServer(volumeID)), Timeout: statsTimeout})
+	query := s.operations.Runner(op.Spec{What: "NodeGetVolumeStats", Group: queryGroup(s.volumeServer(volumeID)), Subject: volumeID, Timeout: statsTimeout})
 	return op.Get(ctx, query, func(ctx context.Context) (Stats, error) { return s.stats(ctx, volumeID, path) })
 }
 

@@ -232,7 +232,7 @@ func (s Service) load(ctx context.Context, volumeID string) (*pool.Pool, *record
 	if err != nil {
 		return nil, nil, err
 	}
-	live, err := op.Get(ctx, pools.Read("replace", id.Pool), func(ctx context.Context) (*record.Volume, error) {
+	live, err := op.Get(ctx, pools.ReadVolume("replace", id), func(ctx context.Context) (*record.Volume, error) {
 		_, r, err := pools.Load(ctx, id, pool.AllProperties|pool.AllowLocked)
 		return r, err
 	})

@@ -15,12 +15,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
-// maxStuck limits the overdue operations per pool or server. An operation is overdue if it
-// is still running after its context has ended. At the limit, new operations on that pool or
-// server are refused, because each overdue operation can occupy a thread and an unkillable
-// process.
-const maxStuck = 8
-
 // Spec describes an operation.
 type Spec struct {
 	// What is the operation's name for use in messages, such as "CreateVolume".
@@ -34,6 +28,9 @@ type Spec struct {
 	Shared []string
 	// Group is the name of the pool or server on which the operation depends. It is optional.
 	Group string
+	// Subject names the volume of an operation that has no Keys. An operation without either counts
+	// as one on the whole group, so a few stuck ones stop all others.
+	Subject string
 	// If Detached is true, the operation is not cancelled when the caller's context ends. Only
 	// Timeout limits it. Use this when stopping halfway would leave a pool or a kernel table
 	// partly changed.
@@ -72,6 +69,7 @@ type Table struct {
 
 type entry struct {
 	Running
+	subject    string
 	shared     []string
 	background bool
 	ctx        context.Context
@@ -177,8 +175,8 @@ func (t *Table) begin(ctx context.Context, s Spec) (*entry, context.Context, con
 	if err := t.refused[s.Group]; err != nil {
 		return nil, nil, nil, err
 	}
-	if n := t.countStuck(s.Group); s.Group != "" && n >= maxStuck {
-		return nil, nil, nil, fault.New(fault.Unavailable, "%d operations on %s are stuck: check the running commands", n, s.Group)
+	if err := t.checkStuck(s); err != nil {
+		return nil, nil, nil, err
 	}
 	base := ctx
 	if s.Detached {
@@ -193,6 +191,7 @@ func (t *Table) begin(ctx context.Context, s Spec) (*entry, context.Context, con
 	}
 	e := &entry{
 		Running:    Running{What: s.What, Keys: slices.Clone(s.Keys), Group: s.Group, Since: time.Now()},
+		subject:    s.subject(),
 		shared:     slices.Clone(s.Shared),
 		background: s.Background,
 		ctx:        opCtx,
@@ -236,18 +235,6 @@ func (t *Table) end(e *entry) {
 	}
 	t.mu.Unlock()
 	close(e.done)
-}
-
-// countStuck returns the number of operations in a group that are still running after their
-// context has ended. The caller must hold t.mu.
-func (t *Table) countStuck(group string) int {
-	n := 0
-	for e := range t.all {
-		if e.Group == group && e.isOverdue() {
-			n++
-		}
-	}
-	return n
 }
 
 func (e *entry) isOverdue() bool {

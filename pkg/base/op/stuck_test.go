@@ -2,6 +2,7 @@ package op_test
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -74,6 +75,42 @@ func TestStuckOperationsWithoutAGroupAreNotCounted(t *testing.T) {
 		if err := table.Do(t.Context(), op.Spec{}, nothing); err != nil {
 			t.Error(err)
 		}
+		for _, h := range all {
+			close(h.end)
+		}
+	})
+}
+
+func TestStuckVolumesStopOnlyThemselves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table := op.NewTable()
+		var all []*held
+		stick := func(s op.Spec) {
+			s.Group, s.Timeout = "pool tank", time.Second
+			all = append(all, hold(t.Context(), table, s))
+			time.Sleep(time.Minute)
+		}
+		for range 8 {
+			stick(op.Spec{What: "read", Subject: "tank/read"})
+		}
+		for i := range 247 {
+			stick(op.Spec{What: "detach", Keys: []string{fmt.Sprint("tank/", i)}})
+		}
+		for _, s := range []op.Spec{{What: "list"}, {Subject: "tank/well"}, {Keys: []string{"tank/well"}}} {
+			s.Group = "pool tank"
+			if err := table.Do(t.Context(), s, nothing); err != nil {
+				t.Errorf("%+v: %v", s, err)
+			}
+		}
+		wantRefusal := func(s op.Spec, text string) {
+			t.Helper()
+			if err := table.Do(t.Context(), s, nothing); fault.Kind(err) != fault.Unavailable || !strings.Contains(err.Error(), text) {
+				t.Errorf("got %v, want %q", err, text)
+			}
+		}
+		wantRefusal(op.Spec{Group: "pool tank", Subject: "tank/read"}, "8 operations on tank/read are stuck, beginning with read")
+		stick(op.Spec{Keys: []string{"tank/last"}})
+		wantRefusal(op.Spec{Group: "pool tank", Subject: "tank/well"}, "256 operations on pool tank")
 		for _, h := range all {
 			close(h.end)
 		}

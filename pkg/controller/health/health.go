@@ -36,7 +36,7 @@ func (ob *Observer) Health(ctx context.Context, volumeID string) ([]volume.Condi
 		}
 		return []volume.Condition{*outage}, nil
 	}
-	return op.Get(ctx, ob.pools.Read("ControllerGetVolumeHealth", id.Pool), func(ctx context.Context) ([]volume.Condition, error) {
+	return op.Get(ctx, ob.pools.ReadVolume("ControllerGetVolumeHealth", id), func(ctx context.Context) ([]volume.Condition, error) {
 		d, err := ob.cfg.ZFS.Get(ctx, p.Dataset(id.Component))
 		if err != nil {
 			return nil, pool.WrapError(err, "read volume %s", id)

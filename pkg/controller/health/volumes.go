@@ -45,7 +45,7 @@ func (ob *Observer) Get(ctx context.Context, volumeID string) (volume.Volume, er
 	if err != nil {
 		return volume.Volume{}, err
 	}
-	return op.Get(ctx, ob.pools.Read("ControllerGetVolume", id.Pool), func(ctx context.Context) (volume.Volume, error) {
+	return op.Get(ctx, ob.pools.ReadVolume("ControllerGetVolume", id), func(ctx context.Context) (volume.Volume, error) {
 		_, r, err := ob.pools.Load(ctx, id, pool.AnyState)
 		if err != nil {
 			return volume.Volume{}, err

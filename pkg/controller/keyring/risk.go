@@ -168,7 +168,7 @@ func (kr *Keyring) hasLastCopy(ctx context.Context, f keyFamily) (bool, error) {
 	for _, e := range f {
 		err := cmp.Or(kr.Risk(e.record), ErrUnverified) // a call of an unhealthy KMS would delay a failover
 		if c := kr.cfg.KMS.Find(e.KMS); c != nil && c.Status().Err == nil {
-			err = kr.pools.Operation(e.pool.Name, op.Spec{What: "check key"}).Do(ctx, func(ctx context.Context) error {
+			err = kr.pools.Operation(e.pool.Name, op.Spec{What: "check key", Subject: e.record.ID.String()}).Do(ctx, func(ctx context.Context) error {
 				release, err := kr.Lock(ctx, e.key.ID)
 				if err != nil {
 					return err

@@ -108,7 +108,7 @@ func (a *Advisor) CheckSettled(ctx context.Context, volumeID string) error {
 	if a.pools.IsLocked(id) {
 		return unsettled
 	}
-	return a.pools.Read("find an unfinished copy", id.Pool).Do(ctx, func(ctx context.Context) error {
+	return a.pools.ReadVolume("find an unfinished copy", id).Do(ctx, func(ctx context.Context) error {
 		whole := a.pools.Find(id.Pool).Incoming(id)
 		for _, name := range []string{zfs.PartialName(whole), whole} {
 			switch _, err := a.cfg.ZFS.Get(ctx, name); {

@@ -58,6 +58,12 @@ func (s *Set) Read(what, pool string) op.Runner {
 	return s.Operation(pool, op.Spec{What: what, Timeout: s.ListTimeout(pool)})
 }
 
+// ReadVolume is like Read for an operation on one volume. If such operations get stuck, the pool
+// still serves its other volumes.
+func (s *Set) ReadVolume(what string, id volume.ID) op.Runner {
+	return s.Operation(id.Pool, op.Spec{What: what, Subject: id.String(), Timeout: s.ListTimeout(id.Pool)})
+}
+
 // Operation returns a Runner for an operation that counts as a call of the named pool. A drain
 // waits for such calls, and refuses new ones. The pool's name is empty for an operation outside
 // the pools. The default timeout is the operation timeout.

@@ -62,7 +62,7 @@ func (p *Pool) readOnce(ctx context.Context, id volume.ID, state *rereading) (*r
 	if known.isDone {
 		return known.volume, nil
 	}
-	r, err := op.Get(ctx, p.set.Read("read volume", p.Name), func(ctx context.Context) (*record.Volume, error) {
+	r, err := op.Get(ctx, p.set.ReadVolume("read volume", id), func(ctx context.Context) (*record.Volume, error) {
 		d, err := p.cfg.ZFS.Lookup(ctx, p.Dataset(id.Component))
 		r, _ := record.Read(id, d)
 		return r, fault.IgnoreNotFound(WrapError(err, "read volume %s", id))

@@ -49,7 +49,7 @@ func (c creation) unlessExisting(ctx context.Context, refusal error) error {
 	if refusal == nil {
 		return nil
 	}
-	return c.pools.Read("CreateVolume", c.id.Pool).Do(ctx, func(ctx context.Context) error {
+	return c.pools.ReadVolume("CreateVolume", c.id).Do(ctx, func(ctx context.Context) error {
 		_, _, err := c.pools.Load(ctx, c.id, pool.OnlyUsable)
 		if fault.Kind(err) == fault.NotFound {
 			return refusal

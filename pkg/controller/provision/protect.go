@@ -119,7 +119,7 @@ func (pr *Provisioner) findVolume(ctx context.Context, name string) (*record.Vol
 	if err != nil {
 		return nil, err
 	}
-	return op.Get(ctx, pr.pools.Read("read volume", id.Pool), func(ctx context.Context) (*record.Volume, error) {
+	return op.Get(ctx, pr.pools.ReadVolume("read volume", id), func(ctx context.Context) (*record.Volume, error) {
 		_, r, err := pr.pools.Load(ctx, id, pool.AllProperties)
 		return r, err
 	})

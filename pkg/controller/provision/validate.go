@@ -21,7 +21,7 @@ func (pr *Provisioner) Validate(ctx context.Context, volumeID string, caps []vol
 	if len(caps) == 0 {
 		return "", fault.New(fault.Invalid, "no volume capability is given")
 	}
-	return op.Get(ctx, pr.pools.Read("ValidateVolumeCapabilities", id.Pool), func(ctx context.Context) (string, error) {
+	return op.Get(ctx, pr.pools.ReadVolume("ValidateVolumeCapabilities", id), func(ctx context.Context) (string, error) {
 		_, rec, err := pr.pools.Load(ctx, id, pool.OnlyUsable)
 		if err != nil {
 			return "", err

@@ -140,7 +140,7 @@ func (g *Registry) freeName(ctx context.Context, p *pool.Pool, deleted *record.V
 
 // adjust gives a rebound volume the request's mutable parameters, and at least its size.
 func (g *Registry) adjust(ctx context.Context, id volume.ID, w Wish) (volume.Volume, error) {
-	v, err := op.Get(ctx, g.pools.Read("CreateVolume", id.Pool), func(ctx context.Context) (volume.Volume, error) {
+	v, err := op.Get(ctx, g.pools.ReadVolume("CreateVolume", id), func(ctx context.Context) (volume.Volume, error) {
 		_, r, err := g.pools.Load(ctx, id, pool.OnlyUsable)
 		if err != nil {
 			return volume.Volume{}, err

@@ -21,7 +21,7 @@ func (s *Store) Get(ctx context.Context, snapshotID string) (volume.Snapshot, er
 	if err := s.pools.AwaitSnapshots(ctx, id.Volume.Pool); err != nil {
 		return volume.Snapshot{}, err
 	}
-	return op.Get(ctx, s.pools.Read("GetSnapshot", id.Volume.Pool), func(ctx context.Context) (volume.Snapshot, error) {
+	return op.Get(ctx, s.pools.ReadVolume("GetSnapshot", id.Volume), func(ctx context.Context) (volume.Snapshot, error) {
 		snap, err := s.Find(ctx, id, false)
 		if err != nil {
 			return volume.Snapshot{}, err
