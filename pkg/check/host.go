@@ -67,6 +67,10 @@ const ticksPerSecond = 100
 func (h host) processes(names ...string) []process {
 	var list []process
 	for _, path := range h.glob("proc/[0-9]*/stat") {
+		// Reading stat waits for a process that hangs in execve (do_task_stat in fs/proc/array.c), but comm never waits.
+		if comm, err := h.read(filepath.Join(filepath.Dir(path), "comm")); err == nil && !slices.Contains(names, comm) {
+			continue
+		}
 		stat, err := h.read(path)
 		if err != nil {
 			continue // the process has exited

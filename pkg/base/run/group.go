@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"syscall"
 	"time"
 )
@@ -58,9 +59,13 @@ func reap(pgid int) {
 func isGroupAlive(pgid int) bool {
 	processes, _ := os.ReadDir("/proc")
 	for _, p := range processes {
+		// Reading stat waits for a process that hangs in execve (do_task_stat in fs/proc/array.c), so skip other groups first.
+		if !isInGroup(p.Name(), pgid) {
+			continue
+		}
 		raw, err := os.ReadFile("/proc/" + p.Name() + "/stat")
 		if err != nil {
-			continue // not a process directory, or the process has exited
+			continue // the process has exited
 		}
 		// Parse the fields after the last ")". The command name before them is in parentheses and
 		// can itself contain any character (proc_pid_stat(5)).
@@ -72,4 +77,14 @@ func isGroupAlive(pgid int) bool {
 		}
 	}
 	return false
+}
+
+// isInGroup reports whether an entry of /proc is a process of the group.
+func isInGroup(entry string, pgid int) bool {
+	pid, err := strconv.Atoi(entry)
+	if err != nil {
+		return false
+	}
+	group, err := syscall.Getpgid(pid)
+	return err == nil && group == pgid
 }

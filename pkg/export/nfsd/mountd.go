@@ -48,6 +48,10 @@ func (s Server) Mountds() (own string, rivals []string) {
 // mountdName returns the program and the parent of a running process that is named like mountd.
 // For all other processes, it returns "".
 func (s Server) mountdName(pid string) (name, parent string) {
+	// Reading stat waits for a process that hangs in execve (do_task_stat in fs/proc/array.c), but comm never waits.
+	if comm, err := smallfile.Read(s.proc(pid, "comm")); err == nil && mountdPrograms[strings.TrimSpace(string(comm))] == "" {
+		return "", ""
+	}
 	stat, err := smallfile.Read(s.proc(pid, "stat"))
 	if err != nil {
 		return "", ""
