@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/moby/sys/mountinfo"
@@ -31,7 +32,12 @@ type Info struct {
 	// Options apply to this mount point. SuperOptions apply to all mounts of the filesystem.
 	Options, SuperOptions []string
 	ID, ParentID          int
+	// PeerGroup is zero unless the mount is shared (mount_namespaces(7)).
+	PeerGroup int
 }
+
+// IsPeerOf reports whether two mounts share their mount events. A bind mount of a shared mount is its peer.
+func (i Info) IsPeerOf(other Info) bool { return i.PeerGroup != 0 && i.PeerGroup == other.PeerGroup }
 
 // ReadOnly reports whether this mount or its whole filesystem is read-only.
 func (i Info) ReadOnly() bool {
@@ -95,8 +101,19 @@ func newInfo(p *mountinfo.Info) Info {
 		Source: p.Source, Target: p.Mountpoint, Root: p.Root, FSType: p.FSType,
 		Major: p.Major, Minor: p.Minor,
 		Options: splitOptions(p.Options), SuperOptions: splitOptions(p.VFSOptions),
-		ID: p.ID, ParentID: p.Parent,
+		ID: p.ID, ParentID: p.Parent, PeerGroup: peerGroup(p.Optional),
 	}
+}
+
+// peerGroup returns N from the optional field "shared:N", or zero.
+func peerGroup(optional string) int {
+	for field := range strings.FieldsSeq(optional) {
+		text, isShared := strings.CutPrefix(field, "shared:")
+		if group, err := strconv.Atoi(text); isShared && err == nil {
+			return group
+		}
+	}
+	return 0
 }
 
 func splitOptions(s string) []string {

@@ -86,9 +86,15 @@ func isDatasetMount(i mount.Info, t attach.Target) bool {
 	return i.FSType == zfsmount.FSType && i.Source == t.Dataset
 }
 
-// isPoolMount reports whether i is the storage host's own mount of a local filesystem, or a copy of that mount.
+// isPoolMount reports whether i is the storage host's own mount of a local filesystem, or a copy or a bind mount of that.
 func isPoolMount(table []mount.Info, i mount.Info, t attach.Target) bool {
-	return t.IsLocal() && isDatasetMount(i, t) && mount.PlaceOf(table, i) == mount.PlaceAt(table, t.Share)
+	if !t.IsLocal() || !isDatasetMount(i, t) {
+		return false
+	}
+	home := mount.PlaceAt(table, t.Share)
+	return slices.ContainsFunc(table, func(own mount.Info) bool {
+		return (own.ID == i.ID || own.IsPeerOf(i)) && mount.PlaceOf(table, own) == home
+	})
 }
 
 // isLocalDisk does not trust the recorded number, which another zvol gets after the volume's deletion.

@@ -4,9 +4,7 @@ package e2e
 
 import (
 	"errors"
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -60,20 +58,19 @@ func TestLocalPodKeepsItsVolumeUntilItEnds(t *testing.T) {
 func TestLocalUsersWithoutAMountAreFound(t *testing.T) {
 	v := nearby(t, kinds[0])
 	v.up()
-	realhost.Sh(t, "cp", "/bin/sleep", v.target())
 	administrator := startContainer(t, "cd "+v.info["share"])
 	for _, use := range []string{"exec 7>>" + v.data(), "cd " + v.target()} {
 		user := startContainer(t, use+" && umount --lazy "+v.target())
 		wantFailure(t, v.tryUnpublish(v.node), user.String())
 		user.stop()
 	}
-	mapped := exec.CommandContext(deadline(t), v.target()+"/sleep", "infinity")
-	if err := mapped.Start(); err != nil {
-		t.Fatal(err)
-	}
-	wantFailure(t, v.tryUnpublish(v.node), fmt.Sprintf("sleep (PID %d)", mapped.Process.Pid))
+	mapped := startOnHost(t, "open F, '+<', shift or die; "+mapFile+"; close F; ready; sleep", v.data())
+	realhost.Sh(t, "umount", "--lazy", v.target())
+	v.nodeUnpublish()
+	v.unstage() // its success proves nothing about a mount that was removed lazily
+	wantFailure(t, v.tryUnpublish(v.node), mapped.named("perl"))
 	tarn(t, "unpublish", "--force", v.id, "node-1")
-	if wantFailure(t, mapped.Wait(), "killed"); !administrator.succeeds("test -e data") {
+	if wantFailure(t, mapped.cmd.Wait(), "killed"); !administrator.succeeds("test -e data") {
 		t.Error("a user of the storage host's own mount was killed")
 	}
 }

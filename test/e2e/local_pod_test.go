@@ -121,7 +121,11 @@ func (c *container) succeeds(commands string) bool {
 	return err == nil && status == "0\n"
 }
 
-func (c *container) String() string { return fmt.Sprintf("bash (PID %d)", c.cmd.Process.Pid) }
+func (c *container) String() string { return c.named("bash") }
+
+func (c *container) named(command string) string {
+	return fmt.Sprintf("%s (PID %d)", command, c.cmd.Process.Pid)
+}
 
 func (c *container) stop() {
 	_ = c.cmd.Process.Kill() // it may have ended

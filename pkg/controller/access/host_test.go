@@ -26,6 +26,8 @@ type host struct {
 	kernel       string
 	// pods has the user of each volume.
 	pods map[string][]string
+	// readers have all volumes open.
+	readers []string
 }
 
 func newHost(t *testing.T, change ...func(*controller.Config)) *host {
@@ -43,7 +45,11 @@ func (h *host) ID() (string, error)                                 { return h.i
 func (h *host) Obstacle(volume.Kind) string                         { return h.obstacle }
 func (h *host) KernelRelease() (string, error)                      { return h.kernel, nil }
 func (*host) PrepareDisk(context.Context, grant.Grant, int64) error { return nil }
-func (h *host) Users(g grant.Grant) ([]string, error)               { return h.pods[g.VolumeID], nil }
+func (h *host) Writers(g grant.Grant) ([]string, error)             { return h.pods[g.VolumeID], nil }
+
+func (h *host) Users(g grant.Grant) ([]string, error) {
+	return slices.Concat(h.pods[g.VolumeID], h.readers), nil
+}
 
 func (h *host) Release(_ context.Context, g grant.Grant) error {
 	if users := h.pods[g.VolumeID]; users != nil {

@@ -27,6 +27,7 @@ type Machine interface {
 	// PrepareDisk waits for the device of a zvol, and write-protects it for a read-only grant.
 	PrepareDisk(ctx context.Context, g grant.Grant, sizeBytes int64) error
 	// fence.Fence documents the remaining methods.
+	Writers(grant.Grant) ([]string, error)
 	Users(grant.Grant) ([]string, error)
 	Release(context.Context, grant.Grant) error
 	Evict(context.Context, grant.Grant) error

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -119,24 +120,43 @@ func (l *Local) Release(ctx context.Context, p *pool.Pool, r *record.Volume, for
 	return l.Machine.Release(ctx, l.described(p, r))
 }
 
-// CheckUnused is like Release, but changes nothing.
+// CheckUnused fails while anything on this host keeps a volume mounted or open, apart from the users of a dataset's
+// own mount point. It changes nothing.
 func (l *Local) CheckUnused(p *pool.Pool, r *record.Volume) error {
 	if !l.MayHaveUsers(r) {
 		return nil
 	}
-	g := l.described(p, r)
-	users, err := l.Machine.Users(g)
+	users, err := l.Machine.Users(l.described(p, r))
 	if len(users) > 0 {
-		return fence.InUseError(g, users)
+		return fault.New(fault.Precondition, "volume %[1]s is still in use on the storage host by %[2]s: stop that, or end a pod with `tarn unpublish --force %[1]s NODE`", r.ID, volume.ShortList(users))
 	}
 	return err
 }
 
-// EnsureUnused prepares a volume for an export or its deletion. It removes no mount unless a record shows a
-// local use, because the mount could be an administrator's.
-func (l *Local) EnsureUnused(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+// EnsureNoWriter prepares a volume for an export. It removes no mount unless a record shows a local use, because
+// the mount could be an administrator's.
+func (l *Local) EnsureNoWriter(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	if r.LocalNode() != "" || l.HasGrant(r) {
 		return l.Release(ctx, p, r, false)
+	}
+	if !l.MayHaveUsers(r) {
+		return nil
+	}
+	g := l.described(p, r)
+	writers, err := l.Machine.Writers(g)
+	if len(writers) > 0 {
+		return fence.InUseError(g, writers)
+	}
+	return err
+}
+
+// EnsureUnused is like EnsureNoWriter, but prepares a volume for its deletion. ZFS cannot destroy a dataset that
+// a reader keeps mounted.
+func (l *Local) EnsureUnused(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	if r.LocalNode() != "" || l.HasGrant(r) {
+		if err := l.Release(ctx, p, r, false); err != nil {
+			return err
+		}
 	}
 	return l.CheckUnused(p, r)
 }

@@ -162,7 +162,7 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 // prepareExport runs the steps that precede a publication over the network.
 func (pb *Publisher) prepareExport(ctx context.Context, p *pool.Pool, rec *record.Volume, node string, secrets map[string]string) error {
 	if len(rec.Publications) == 0 { // both targets would export a zvol that a local process has open
-		if err := pb.cfg.Local.EnsureUnused(ctx, p, rec); err != nil {
+		if err := pb.cfg.Local.EnsureNoWriter(ctx, p, rec); err != nil {
 			return err
 		}
 	}

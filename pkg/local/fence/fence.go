@@ -38,38 +38,49 @@ type Fence struct {
 	Grants grant.Store
 	Runner *run.Runner
 	Log    logrus.FieldLogger
+	// processes is nil, except in tests.
+	processes processReader
 }
 
-// Users describes the pods and processes that can use a volume. If there are none, it describes any mounts
-// through which a new process could. It changes nothing.
+// Writers describes the pods and processes that can write to a volume. If there are none, it describes any leftover
+// mounts through which a new process could. It changes nothing.
+func (f Fence) Writers(g grant.Grant) ([]string, error) {
+	return f.describeUse(g, suspect, (*survey).leftovers)
+}
+
+// Users is like Writers, but adds what only keeps a dataset mounted: its readers, and the storage host's bind mounts.
 func (f Fence) Users(g grant.Grant) ([]string, error) {
+	return f.describeUse(g, reader, func(s *survey) []mount.Info { return append(s.leftovers(), s.binds...) })
+}
+
+func (f Fence) describeUse(g grant.Grant, least role, mounts func(*survey) []mount.Info) ([]string, error) {
 	s, err := f.newSurvey(g)
 	if err != nil {
 		return nil, err
 	}
-	users, err := s.users()
-	names := describe(users)
-	if len(users) == 0 {
-		for _, m := range s.leftovers() {
+	found, err := s.search()
+	names := s.describe(found.from(least))
+	if len(names) == 0 {
+		for _, m := range mounts(s) {
 			names = append(names, "the mount at "+m.Target)
 		}
 	}
 	return names, err
 }
 
-// InUseError returns the refusal for a result of Users.
+// InUseError returns the refusal for a result of Writers.
 func InUseError(g grant.Grant, users []string) error {
 	return fault.New(fault.Precondition, "volume %[1]s is still in use on the storage host by %s: stop that, or end it with `tarn unpublish --force %[1]s %[3]s`",
 		g.VolumeID, volume.ShortList(users), cmp.Or(g.Node, "NODE"))
 }
 
 // Release removes the leftover mounts and the grant of a volume, and makes its writes durable. While a process
-// can use the volume, Release changes nothing and returns fault.Precondition.
+// can write to the volume, Release changes nothing and returns fault.Precondition.
 func (f Fence) Release(ctx context.Context, g grant.Grant) error {
 	return within(ctx, settleTime, func() error { return f.release(ctx, g) })
 }
 
-// Evict is like Release, but first kills the users. Even if it fails, no new container gets the volume.
+// Evict is like Release, but first kills the writers. Even if it fails, no new container gets the volume.
 func (f Fence) Evict(ctx context.Context, g grant.Grant) error {
 	if err := f.Grants.Revoke(g.VolumeID); err != nil {
 		return err
@@ -80,7 +91,7 @@ func (f Fence) Evict(ctx context.Context, g grant.Grant) error {
 			return err
 		}
 		// The kubelet restarts a killed container at once.
-		if err := errors.Join(err, s.coverLeftovers(), s.killUsers(f.Log)); err != nil {
+		if err := errors.Join(err, s.coverLeftovers(), s.killWriters(f.Log)); err != nil {
 			return err
 		}
 		return f.release(ctx, g)
@@ -106,7 +117,8 @@ func (f Fence) release(ctx context.Context, g grant.Grant) error {
 		if err != nil {
 			return err
 		}
-		if err := s.checkUnused(); err != nil {
+		found, err := s.checkUnused()
+		if err != nil {
 			return err
 		}
 		if err := s.detachLoops(ctx, blockdev.New(f.Runner)); err != nil { // they keep the kubelet's bind mounts busy
@@ -116,10 +128,15 @@ func (f Fence) release(ctx context.Context, g grant.Grant) error {
 			if err := f.Grants.Revoke(g.VolumeID, s.pods...); err != nil { // a retry cannot read the pods from the mounts
 				return err
 			}
+			removeErr := s.removeLeftovers(found, f.Log)
 			// A container can start until the last mount is gone, so check again.
-			if err := cmp.Or(s.removeLeftovers(f.Log), s.checkUnused()); err != nil {
-				return err
+			if _, err := s.checkUnused(); removeErr != nil || err != nil {
+				return cmp.Or(removeErr, err)
 			}
+		}
+		for _, u := range found.unread {
+			f.Log.WithFields(logrus.Fields{"volume": g.VolumeID, "process": s.processes.Describe(u.pid)}).WithError(u.timeout).
+				Warn("ignored a hung process that has no mount of the volume")
 		}
 		if g.IsDisk() {
 			return f.releaseDisk(ctx, s)

@@ -2,6 +2,7 @@ package fence
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 
@@ -9,7 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/local/procs"
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // isCovered reports whether a placeholder hides a mount.
@@ -19,7 +22,7 @@ func (s *survey) isCovered(m mount.Info) bool {
 
 // thaw ends the freeze of a disk's filesystem, if the mount still gives access to that.
 func (s *survey) thaw(m mount.Info) error {
-	if file, ok := statCached(m.Target, 0); ok && s.IsDisk() && m.Root == "/" && s.has(unix.Mkdev(file.Dev_major, file.Dev_minor)) {
+	if file, ok := procs.StatCached(m.Target, 0); ok && s.IsDisk() && m.Root == "/" && s.has(unix.Mkdev(file.Dev_major, file.Dev_minor)) {
 		return Thaw(m.Target)
 	}
 	return nil
@@ -36,15 +39,18 @@ func (s *survey) coverLeftovers() (err error) {
 }
 
 // removeLeftovers replaces each leftover mount with a placeholder, beginning with the newest.
-func (s *survey) removeLeftovers(log logrus.FieldLogger) error {
+func (s *survey) removeLeftovers(found usage, log logrus.FieldLogger) error {
 	wasCovered := slices.ContainsFunc(s.podMounts(s.table), s.isCovered)
 	for _, m := range slices.Backward(s.podMounts(s.table)) {
 		if !slices.ContainsFunc(s.podMounts(s.table), func(now mount.Info) bool { return now.ID == m.ID }) {
 			continue // it was the copy of another one
 		}
-		if err := s.remove(m); err != nil {
+		if err := s.remove(m, found); err != nil {
 			if wasCovered {
 				err = errors.Join(err, s.readTables(), s.coverLeftovers())
+			}
+			if len(found.unread) > 0 {
+				err = fmt.Errorf("%w: it is used by %s", err, volume.ShortList(s.describe(found.unread)))
 			}
 			return fault.New(fault.Precondition, "cannot remove a leftover mount of volume %s: %w", s.VolumeID, err)
 		}
@@ -56,7 +62,7 @@ func (s *survey) removeLeftovers(log logrus.FieldLogger) error {
 	return nil
 }
 
-func (s *survey) remove(m mount.Info) error {
+func (s *survey) remove(m mount.Info, found usage) error {
 	var parent mount.Info
 	if at := slices.IndexFunc(s.table, func(i mount.Info) bool { return i.ID == m.ParentID }); at >= 0 {
 		parent = s.table[at]
@@ -68,7 +74,11 @@ func (s *survey) remove(m mount.Info) error {
 	if err := s.thaw(m); err != nil {
 		return err
 	}
-	if err := errors.Join(unmount(m.Target), s.readTables()); err != nil || s.isOfVolume(parent) || s.isPlaceOnHost(place) {
+	err := unmount(m.Target)
+	if errors.Is(err, unix.EBUSY) && found.isBusyForReaders(place) {
+		err = unmountWith(m.Target, unix.MNT_DETACH)
+	}
+	if err := errors.Join(err, s.readTables()); err != nil || s.isOfVolume(parent) || s.isPlaceOnHost(place) {
 		return err
 	}
 	if IsPlaceholder(parent) {
@@ -96,8 +106,10 @@ func (s *survey) unmountChildren(m mount.Info) error {
 	return nil
 }
 
-func unmount(path string) error {
-	if err := unix.Unmount(path, unix.UMOUNT_NOFOLLOW); err != nil {
+func unmount(path string) error { return unmountWith(path, 0) }
+
+func unmountWith(path string, flags int) error {
+	if err := unix.Unmount(path, flags|unix.UMOUNT_NOFOLLOW); err != nil {
 		return &os.PathError{Op: "unmount", Path: path, Err: err}
 	}
 	return nil

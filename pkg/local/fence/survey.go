@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"cmp"
 	"errors"
 	"path/filepath"
 	"slices"
@@ -10,19 +11,24 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/local/grant"
+	"github.com/tarn-csi/tarn/pkg/local/procs"
 	"github.com/tarn-csi/tarn/pkg/mount"
 )
 
 // survey holds the devices and mounts of one volume.
 type survey struct {
 	grant.Grant
+	processes processReader
 	// table is the mount table of this process, and hostTable that of PID 1.
 	table, hostTable []mount.Info
 	// home is the place of the storage host's own mount of a filesystem. Its users are not pods.
 	home mount.Place
+	// binds has the bind mounts of home that the storage host has, and bindPlaces their places. Their users are not pods either.
+	binds      []mount.Info
+	bindPlaces map[mount.Place]bool
 	// devices has the number of the filesystem, or those of the zvol and of all devices on top of it. The values are
 	// the kernel's names of block devices.
-	devices map[uint64]string
+	devices procs.Devices
 	// zvol is the path of the device, or "". loops lists the loop devices that it backs.
 	zvol  string
 	loops []string
@@ -33,7 +39,7 @@ type survey struct {
 // newSurvey returns a survey together with an error if only loop devices may be missing from it.
 func (f Fence) newSurvey(g grant.Grant) (*survey, error) {
 	stored, _, err := f.Grants.Get(g.VolumeID)
-	s := &survey{Grant: g, devices: map[uint64]string{}, pods: strings.Fields(stored.Pods)}
+	s := &survey{Grant: g, processes: cmp.Or[processReader](f.processes, procs.Host), devices: procs.Devices{}, pods: strings.Fields(stored.Pods)}
 	if err := errors.Join(err, s.readTables()); err != nil {
 		return nil, err
 	}
@@ -41,8 +47,6 @@ func (f Fence) newSurvey(g grant.Grant) (*survey, error) {
 		if err := s.addZvol(); err != nil {
 			return nil, fault.New(fault.Unavailable, "cannot find the device of volume %s: %w", g.VolumeID, err)
 		}
-	} else {
-		s.home = mount.PlaceAt(s.table, g.Mountpoint)
 	}
 	for _, m := range slices.Concat(s.table, s.hostTable) {
 		if s.isDataset(m) {
@@ -55,10 +59,28 @@ func (f Fence) newSurvey(g grant.Grant) (*survey, error) {
 }
 
 func (s *survey) readTables() (err error) {
-	if s.table, err = mount.Table(); err == nil {
-		s.hostTable, err = mount.TableOf("/proc/1")
+	if s.table, s.hostTable, err = s.processes.HostMounts(); err != nil || s.IsDisk() {
+		return err
 	}
-	return err
+	if s.home == (mount.Place{}) {
+		s.home = mount.PlaceAt(s.table, s.Mountpoint)
+	}
+	s.findBinds()
+	return nil
+}
+
+// findBinds finds the peers of the storage host's own mount. The mount of a pod is never one, as package zfsmount explains.
+func (s *survey) findBinds() {
+	s.binds, s.bindPlaces = nil, map[mount.Place]bool{}
+	for _, table := range [][]mount.Info{s.table, s.hostTable} {
+		mounts := slices.DeleteFunc(slices.Clone(table), func(m mount.Info) bool { return !s.isDataset(m) })
+		for _, m := range mounts {
+			isBind := slices.ContainsFunc(mounts, func(own mount.Info) bool { return m.IsPeerOf(own) && s.isHome(table, own) })
+			if place := mount.PlaceOf(table, m); isBind && !s.isHome(table, m) && !s.bindPlaces[place] && place != (mount.Place{}) {
+				s.binds, s.bindPlaces[place] = append(s.binds, m), true
+			}
+		}
+	}
 }
 
 func deviceOf(m mount.Info) uint64 { return unix.Mkdev(uint32(m.Major), uint32(m.Minor)) }
@@ -88,10 +110,15 @@ func (s *survey) isHome(table []mount.Info, m mount.Info) bool {
 	})
 }
 
+// isHosts is like isHome, but also accepts the storage host's bind mounts of that mount, and their copies.
+func (s *survey) isHosts(table []mount.Info, m mount.Info) bool {
+	return s.isHome(table, m) || s.bindPlaces[mount.PlaceOf(table, m)]
+}
+
 // podMounts returns the volume's mounts in a table, except for the storage host's own.
 func (s *survey) podMounts(table []mount.Info) (list []mount.Info) {
 	for _, m := range table {
-		if s.isOfVolume(m) && !s.isHome(table, m) {
+		if s.isOfVolume(m) && !s.isHosts(table, m) {
 			list = append(list, m)
 		}
 	}

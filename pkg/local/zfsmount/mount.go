@@ -3,6 +3,8 @@
 // That mount shares the filesystem like a bind mount. Unlike a bind mount, it is no peer of the first
 // one, so mounts within a pod never propagate into the pool (mount_namespaces(7)). It also does not inherit
 // nosuid and nodev, which a volume does not have over NFS either.
+//
+// A peer of the first mount is therefore never a pod's, but an administrator's bind mount.
 package zfsmount
 
 import (
@@ -27,6 +29,11 @@ func Mount(own mount.Info, target string, options []string) error {
 	flags, err := flagsOf(options)
 	if err != nil {
 		return err
+	}
+	if own.PeerGroup == 0 { // it is shared already on a host with systemd
+		if err := unix.Mount("", own.Target, "", unix.MS_SHARED, ""); err != nil {
+			return fault.New(fault.Unavailable, "cannot make the mount at %s shared: %w", own.Target, err)
+		}
 	}
 	if err := attach(own, target, flags); err != nil {
 		return fault.New(fault.Unavailable, "cannot mount dataset %s at %s: %w", own.Source, target, err)

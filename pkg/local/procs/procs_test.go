@@ -1,0 +1,129 @@
+package procs
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/test/poll"
+)
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func devicesOf(t *testing.T, path string) Devices {
+	t.Helper()
+	file, ok := StatCached(path, 0)
+	if !ok {
+		t.Fatalf("cannot read %s", path)
+	}
+	return Devices{unix.Mkdev(file.Dev_major, file.Dev_minor): ""}
+}
+
+func TestOpenFilesShowTheirAccess(t *testing.T) {
+	dir := t.TempDir()
+	written, createErr := os.Create(dir + "/file")
+	read, readErr := os.Open(dir + "/file")
+	opened, openErr := os.Open(dir)
+	must(t, createErr, readErr, openErr)
+	child := exec.CommandContext(t.Context(), "sleep", "infinity")
+	child.ExtraFiles = []*os.File{written, read, opened}
+	must(t, child.Start(), written.Close(), read.Close(), opened.Close())
+	devices := devicesOf(t, dir)
+	for fd, want := range map[string]File{"3": {IsRegular: true, IsWritable: true}, "4": {IsRegular: true}, "5": {}} {
+		link := Host.dirOf(child.Process.Pid) + "/fd/" + fd
+		if got := linkedFile(link, devices); got == nil || got.IsRegular != want.IsRegular || got.IsWritable != want.IsWritable {
+			t.Errorf("descriptor %s is %+v, want %+v", fd, got, want)
+		}
+		if got := linkedFile(link, Devices{1: ""}); got != nil {
+			t.Errorf("descriptor %s is on another device: %+v", fd, got)
+		}
+	}
+	must(t, child.Process.Kill())
+	_ = child.Wait() // it was killed
+	if _, err := Host.Inspect(child.Process.Pid, devices); !IsGone(err) {
+		t.Errorf("after the exit: %v", err)
+	}
+}
+
+// fakeProcess creates a process whose descriptor 3 is a file in the same filesystem.
+func fakeProcess(t *testing.T, r Reader, pid int) (dir string) {
+	t.Helper()
+	dir = r.dirOf(pid)
+	must(t, os.MkdirAll(dir+"/fd", 0o755), os.MkdirAll(dir+"/ns", 0o755), os.MkdirAll(dir+"/map_files", 0o755), os.WriteFile(dir+"/maps", nil, 0o600),
+		os.Symlink("/bin/sleep", dir+"/exe"), os.Symlink("mnt:[1]", dir+"/ns/mnt"), os.Symlink(dir+"/exe-file", dir+"/fd/3"), os.WriteFile(dir+"/exe-file", nil, 0o600))
+	return dir
+}
+
+func TestHungProcessIsReportedAsUnread(t *testing.T) {
+	r := Reader{Dir: t.TempDir(), Timeout: time.Second}
+	maps := fakeProcess(t, r, 7) + "/maps"
+	must(t, os.Remove(maps), unix.Mkfifo(maps, 0o600)) // opening it waits for a writer
+	fakeProcess(t, r, 8)
+	walk := func() map[int]Process {
+		all := map[int]Process{}
+		must(t, r.Walk(devicesOf(t, r.Dir), func(p Process, err error) { must(t, err); all[p.PID] = p }))
+		return all
+	}
+	for range 2 {
+		all := walk()
+		if hung := all[7]; !errors.Is(hung.Unread, ErrTimeout) || !strings.Contains(hung.Unread.Error(), maps) || len(hung.Files) != 1 {
+			t.Errorf("the hung process is %+v", hung)
+		}
+		if other := all[8]; other.Unread != nil || len(other.Files) != 1 {
+			t.Errorf("the other process is %+v", other)
+		}
+		r.Timeout = time.Hour // a retry must not start another read
+	}
+	writer, err := os.OpenFile(maps, os.O_WRONLY, 0)
+	must(t, err, os.Remove(maps), os.WriteFile(maps, nil, 0o600), writer.Close())
+	poll.Until(t, "a complete inspection", func() bool { return walk()[7].Unread == nil })
+}
+
+func TestWalkFindsTheChildOfAnExitedProcess(t *testing.T) {
+	r := Reader{Dir: t.TempDir(), Timeout: time.Minute}
+	fakeProcess(t, r, 7)
+	var seen []int
+	must(t, r.Walk(nil, func(p Process, _ error) {
+		if seen = append(seen, p.PID); p.PID == 7 {
+			fakeProcess(t, r, 8)
+		}
+	}))
+	if !slices.Equal(seen, []int{7, 8}) {
+		t.Errorf("visited %v", seen)
+	}
+}
+
+func TestMappingsAreFoundByTheirDevice(t *testing.T) {
+	r := Reader{Dir: t.TempDir(), Timeout: time.Minute}
+	dir := fakeProcess(t, r, 7)
+	devices := devicesOf(t, r.Dir)
+	devices[unix.Mkdev(0, 0x2a)] = ""
+	maps := "00001000-00002000 rw-s 00000000 00:2a 3 /srv/data base\n00003000-00004000 rw-p 00000000 00:00 0 \n"
+	must(t, os.WriteFile(dir+"/maps", []byte(maps), 0o600), os.Rename(dir+"/fd/3", dir+"/map_files/1000-2000"), os.Symlink(dir, dir+"/map_files/3000-4000"))
+	if p, err := r.Inspect(7, devices); err != nil || len(p.Files) != 1 || !p.Files[0].IsRegular {
+		t.Errorf("got %+v: %v", p, err)
+	}
+}
+
+func TestMountsOfAMovedProcessAreRefused(t *testing.T) {
+	r := Reader{Dir: t.TempDir(), Timeout: time.Minute}
+	dir := fakeProcess(t, r, 7)
+	p, err := r.Inspect(7, nil)
+	link := filepath.Join(dir, "ns/mnt")
+	must(t, err, os.Symlink("/", dir+"/root"), os.WriteFile(dir+"/mountinfo", nil, 0o600), os.Remove(link), os.Symlink("mnt:[2]", link))
+	if _, err := r.Mounts(p); !errors.Is(err, ErrMoved) {
+		t.Errorf("got %v", err)
+	}
+}

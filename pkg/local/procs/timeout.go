@@ -1,0 +1,41 @@
+package procs
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// ErrTimeout means that a read has not returned. For example, a process that calls mmap(2) on a dead NFS server
+// holds the lock that its file maps needs (m_start in fs/proc/task_mmu.c).
+var ErrTimeout = errors.New("timeout")
+
+// overdue has the names of the reads that have timed out and still wait. Nothing can interrupt them, and each keeps
+// a thread. So a retry fails at once, instead of adding another.
+var overdue sync.Map
+
+// bounded returns the result of read, or ErrTimeout. name describes what is read.
+func bounded[T any](r Reader, name string, read func() (T, error)) (T, error) {
+	var value, zero T
+	if _, isOverdue := overdue.Load(name); !isOverdue {
+		done, timer := make(chan error, 1), time.NewTimer(r.Timeout)
+		defer timer.Stop()
+		go func() {
+			var err error
+			value, err = read()
+			done <- err
+		}()
+		select {
+		case err := <-done:
+			return value, err
+		case <-timer.C:
+		}
+		overdue.Store(name, done)
+		go func() {
+			<-done
+			overdue.CompareAndDelete(name, done)
+		}()
+	}
+	return zero, fmt.Errorf("cannot read %s: %w", name, ErrTimeout)
+}
