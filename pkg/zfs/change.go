@@ -62,8 +62,12 @@ func (c *Client) Destroy(ctx context.Context, name string) error {
 	if err := checkSingleSnapshot(name); err != nil {
 		return err
 	}
-	return c.viaLibrary(ctx, "destroy", name, func() error {
-		return (&gozfs.Dataset{Name: name}).Destroy(gozfs.DestroyDefault)
+	return c.destroy(ctx, name, gozfs.DestroyDefault)
+}
+
+func (c *Client) destroy(ctx context.Context, name string, flag gozfs.DestroyFlag) error {
+	return despiteAutomounts(ctx, ofSnapshots(name), func() error {
+		return c.viaLibrary(ctx, "destroy", name, func() error { return (&gozfs.Dataset{Name: name}).Destroy(flag) })
 	})
 }
 

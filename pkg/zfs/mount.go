@@ -154,11 +154,8 @@ func (c *Client) Remount(ctx context.Context, dir string, atime bool) error {
 // Unmount unmounts a filesystem with umount(2) and removes the empty mount point. It returns
 // ErrBusy if the filesystem is in use.
 func (c *Client) Unmount(ctx context.Context, dir string) error {
-	if err := failpoint.Do(ctx, failpoint.Mount, "unmount", func() error { return unix.Unmount(dir, unix.UMOUNT_NOFOLLOW) }); err != nil {
-		if errors.Is(err, unix.EBUSY) {
-			return &causeError{cause: ErrBusy, err: &os.PathError{Op: "unmount", Path: dir, Err: err}}
-		}
-		return &os.PathError{Op: "unmount", Path: dir, Err: err}
+	if err := despiteAutomounts(ctx, isBelow(dir), func() error { return unmount(ctx, dir) }); err != nil {
+		return err
 	}
 	// Remove the directory only if it is empty. Files hidden under the mount do not belong to
 	// the driver.
@@ -167,6 +164,18 @@ func (c *Client) Unmount(ctx context.Context, dir string) error {
 		return err
 	}
 	return nil
+}
+
+func unmount(ctx context.Context, dir string) error {
+	err := failpoint.Do(ctx, failpoint.Mount, "unmount", func() error { return unix.Unmount(dir, unix.UMOUNT_NOFOLLOW) })
+	if err == nil {
+		return nil
+	}
+	err = &os.PathError{Op: "unmount", Path: dir, Err: err}
+	if errors.Is(err, unix.EBUSY) {
+		return &causeError{cause: ErrBusy, err: err}
+	}
+	return err
 }
 
 // Root is the owner and mode of a filesystem's root directory.

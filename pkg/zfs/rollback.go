@@ -64,7 +64,11 @@ func (c *Client) DestroySnapshots(ctx context.Context, dataset string, names []s
 		}
 	}
 	for batch := range slices.Chunk(names, destroyBatch) {
-		if _, err := c.zfs(ctx, []string{"destroy", dataset + "@" + strings.Join(batch, ",")}, dataset, full...); err != nil {
+		err := despiteAutomounts(ctx, ofSnapshots(full...), func() error {
+			_, err := c.zfs(ctx, []string{"destroy", dataset + "@" + strings.Join(batch, ",")}, dataset, full...)
+			return err
+		})
+		if err != nil {
 			return err
 		}
 	}

@@ -69,9 +69,7 @@ func (c *Client) DestroyDeferred(ctx context.Context, snapshot string) error {
 	if err := checkSingleSnapshot(snapshot); err != nil {
 		return err
 	}
-	return c.viaLibrary(ctx, "destroy", snapshot, func() error {
-		return (&gozfs.Dataset{Name: snapshot}).Destroy(gozfs.DestroyDeferDeletion)
-	})
+	return c.destroy(ctx, snapshot, gozfs.DestroyDeferDeletion)
 }
 
 // checkSingleSnapshot rejects names that zfs-destroy(8) would expand to several snapshots:

@@ -39,7 +39,10 @@ func TestScheduledSnapshots(t *testing.T) {
 	write("now")
 	realhost.Sh(t, "zfs", "snapshot", dataset+"@foreign", idle.datasetName()+"@"+of("2001"))
 	realhost.Sh(t, "zfs", "snapshot", idle.datasetName()+"@"+of("2002"))
-	realhost.Sh(t, "ls", filepath.Join(share.zfsProperty("mountpoint"), ".zfs/snapshot", of("2002"))+"/.") // mounts it
+	share.mountAsAtBoot()
+	expired := filepath.Join(share.zfsProperty("mountpoint"), ".zfs/snapshot", of("2002"))
+	realhost.Sh(t, "ls", expired+"/.") // mounts it
+	realhost.Sh(t, "grep", " "+expired+" ", "/proc/self/mountinfo")
 
 	manifests := tarn(t, "clone", share.id, of("2001"), "--as", "shop/old", "--storage-class", "tarn-nfs")
 	handle := regexp.MustCompile(`(?s)volumeHandle: (\S+).*volumeName: clone-`).FindStringSubmatch(manifests)

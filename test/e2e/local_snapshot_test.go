@@ -1,0 +1,53 @@
+//go:build guest
+
+package e2e
+
+import (
+	"testing"
+
+	"github.com/container-storage-interface/spec/lib/go/csi"
+
+	"github.com/tarn-csi/tarn/test/lab/realhost"
+)
+
+// mountAsAtBoot replaces Tarn's mount. With OpenZFS 2.1, only a dataset that `zfs mount` has mounted shows its snapshots in .zfs.
+func (l *testVolume) mountAsAtBoot() {
+	l.t.Helper()
+	realhost.Sh(l.t, "zfs", "unmount", l.datasetName())
+	realhost.Sh(l.t, "zfs", "mount", l.datasetName())
+}
+
+func TestLocalLookIntoSnapshotsPreventsNoDeletion(t *testing.T) {
+	v := nearby(t, kinds[0])
+	v.mountAsAtBoot()
+	v.up()
+	v.writeSynced("kept")
+	var ids []string
+	for _, name := range []string{"first", "second"} {
+		r := must[*csi.CreateSnapshotResponse](t, "CreateSnapshot")(controllerV1().CreateSnapshot(deadline(t), &csi.CreateSnapshotRequest{SourceVolumeId: v.id, Name: name}))
+		ids = append(ids, r.GetSnapshot().GetSnapshotId())
+	}
+	remove := func(id string) error {
+		_, err := controllerV1().DeleteSnapshot(deadline(t), &csi.DeleteSnapshotRequest{SnapshotId: id})
+		return err
+	}
+	pod, dir := v.startPod(), v.info["share"]+"/.zfs/snapshot/"
+	for _, name := range []string{"first", "second"} {
+		if pod.succeeds("test -e /srv/.zfs/snapshot/" + name + "/data") {
+			t.Error("the pod can read a snapshot, contrary to the manual")
+		}
+		realhost.Sh(t, "grep", " "+dir+name+" ", "/proc/self/mountinfo")
+	}
+	pod.stop()
+
+	administrator := startOnHost(t, "chdir shift or die; ready; sleep", dir+"first")
+	wantFailure(t, remove(ids[0]), "in use")
+	administrator.stop()
+	if err := remove(ids[0]); err != nil {
+		t.Fatal(err)
+	}
+	v.down()
+	if err := remove(ids[1]); err != nil {
+		t.Error(err)
+	}
+}
