@@ -40,6 +40,7 @@ type podlessMachine struct {
 func (podlessMachine) ID() (string, error)                   { return "machine", nil }
 func (podlessMachine) ImportID(string) (string, error)       { return "import", nil }
 func (podlessMachine) Obstacle(volume.Kind) string           { return "" }
+func (podlessMachine) Flush(grant.Grant) (bool, error)       { return false, nil }
 func (podlessMachine) Writers(grant.Grant) ([]string, error) { return nil, nil }
 func (podlessMachine) Users(grant.Grant) ([]string, error)   { return nil, nil }
 

@@ -9,6 +9,7 @@
 //   - exchange replaces a volume, move drains a pool, and reconcile makes the kernel match the properties.
 //   - provision creates and changes volumes, rollback reverts them, and health reports them.
 //   - offer describes the pools to routers, and schedule takes and expires scheduled snapshots.
+//   - writeback saves the mapped writes of a full local dataset.
 //   - reclaim deletes volumes, and snapshot manages snapshots and groups.
 //   - trash keeps, restores and evicts deleted volumes.
 //   - destroy destroys datasets or keeps them as tombstones, and publish gives nodes access.

@@ -44,6 +44,7 @@ func examineStorage(r *report.Reconcile, isPaired bool) (l Results) {
 	for _, p := range r.Pools {
 		for i := range p.Volumes {
 			l = append(l, examineVolume(&p.Volumes[i]).unknownIf(isInaccessible(p)))
+			l = append(l, examineLocalWrites(&p.Volumes[i])...)
 		}
 	}
 	for _, e := range r.Lost {

@@ -41,6 +41,12 @@ const (
 	DatasetMissing  Reason = "DatasetMissing"
 )
 
+// The reasons about local access.
+const (
+	LocalVolumeNearlyFull Reason = "LocalVolumeNearlyFull"
+	LocalWritesUnsaved    Reason = "LocalWritesUnsaved"
+)
+
 // The reasons about replication.
 const (
 	ReplicationFailed     Reason = "ReplicationFailed"
@@ -130,6 +136,9 @@ var reasons = map[Reason]struct {
 	LastCheckFailed: {Warning, "see the daemon's log"},
 	ReconcileFailed: {Warning, ""},
 	DatasetMissing:  {Critical, "restore the dataset, or delete its claim and restart Tarn"},
+
+	LocalVolumeNearlyFull: {Warning, "expand its claim, or free up space"},
+	LocalWritesUnsaved:    {Critical, "expand its claim or free up space at once, check its data, and run `zfs inherit tarn:unsaved-writes` on its dataset"},
 
 	ReplicationFailed:     {Warning, "see `tarn pool status` on both hosts"},
 	StandbyNeedsAttention: {Warning, "see `tarn pool status` on both hosts"},

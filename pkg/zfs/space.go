@@ -10,7 +10,7 @@ import (
 
 // Space holds the accounting of a filesystem or zvol. Each field is the property of that name, and zero if it is unset.
 type Space struct {
-	AvailableBytes, UsedBytes                     int64
+	AvailableBytes, UsedBytes, ReferencedBytes    int64
 	UsedByDatasetBytes, UsedByRefreservationBytes int64
 	QuotaBytes, RefquotaBytes                     int64
 }
@@ -18,7 +18,7 @@ type Space struct {
 func (s *Space) fields() map[string]*int64 {
 	return map[string]*int64{
 		"available": &s.AvailableBytes, "used": &s.UsedBytes, "quota": &s.QuotaBytes, "refquota": &s.RefquotaBytes,
-		"usedbydataset": &s.UsedByDatasetBytes, "usedbyrefreservation": &s.UsedByRefreservationBytes,
+		"referenced": &s.ReferencedBytes, "usedbydataset": &s.UsedByDatasetBytes, "usedbyrefreservation": &s.UsedByRefreservationBytes,
 	}
 }
 

@@ -18,7 +18,7 @@ func (l *testVolume) mountAsAtBoot() {
 }
 
 func TestLocalLookIntoSnapshotsPreventsNoDeletion(t *testing.T) {
-	v := nearby(t, kinds[0])
+	v := createV1(t, kinds[0], "browsed", kinds[0].sizeBytes, nil, map[string]string{"localAccess": "true"})
 	v.mountAsAtBoot()
 	v.up()
 	v.writeSynced("kept")

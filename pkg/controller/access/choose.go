@@ -30,6 +30,13 @@ type Local struct {
 	IsOnlyWay bool
 	Grants    grant.Store
 	Machine   Machine
+	// Saver is set by the controller.
+	Saver Saver
+}
+
+// Saver is writeback.Saver.
+type Saver interface {
+	Save(ctx context.Context, p *pool.Pool, r *record.Volume, flush func() (wasRefused bool, err error)) error
 }
 
 // IsLocalOnly reports whether this host serves no other node.

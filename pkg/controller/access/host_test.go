@@ -28,6 +28,9 @@ type host struct {
 	pods map[string][]string
 	// readers have all volumes open.
 	readers []string
+	// dirtyBytes is the size of the mapped writes that the dataset has not yet stored. noise makes ZFS count refusals anyway.
+	dirtyBytes int64
+	noise      bool
 }
 
 func newHost(t *testing.T, change ...func(*controller.Config)) *host {
@@ -56,6 +59,14 @@ func (h *host) Release(_ context.Context, g grant.Grant) error {
 		return fence.InUseError(g, users)
 	}
 	return h.local.Grants.Remove(g.VolumeID, func() error { return nil })
+}
+
+func (h *host) Flush(g grant.Grant) (wasRefused bool, _ error) {
+	const step = 1 << 20
+	for h.dirtyBytes > 0 && h.Pool.Write(g.Dataset, step) == nil {
+		h.dirtyBytes -= step
+	}
+	return h.dirtyBytes > 0 || h.noise, nil
 }
 
 func (h *host) Evict(ctx context.Context, g grant.Grant) error {

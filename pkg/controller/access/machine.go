@@ -30,6 +30,7 @@ type Machine interface {
 	Writers(grant.Grant) ([]string, error)
 	Users(grant.Grant) ([]string, error)
 	Release(context.Context, grant.Grant) error
+	Flush(grant.Grant) (wasRefused bool, err error)
 	Evict(context.Context, grant.Grant) error
 }
 

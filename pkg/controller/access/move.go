@@ -52,7 +52,12 @@ func (l *Local) EvictAll(ctx context.Context, p *pool.Pool, records []*record.Vo
 	errs := make([]error, len(list))
 	var all sync.WaitGroup // a hung process must not let the users of other volumes write on
 	for i, g := range list {
-		all.Go(func() { errs[i] = l.Machine.Evict(ctx, g) })
+		all.Go(func() {
+			errs[i] = l.Machine.Evict(ctx, g)
+			if at := slices.IndexFunc(records, func(r *record.Volume) bool { return r.ID.String() == g.VolumeID }); at >= 0 && errs[i] == nil {
+				errs[i] = l.saveWrites(ctx, p, records[at], g)
+			}
+		})
 	}
 	all.Wait()
 	return errors.Join(append(errs, err)...)

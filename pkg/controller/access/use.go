@@ -111,13 +111,25 @@ func (l *Local) described(p *pool.Pool, r *record.Volume) grant.Grant {
 
 // Release ends any local use of a volume, or fails with the names of its users. With force, it kills them.
 func (l *Local) Release(ctx context.Context, p *pool.Pool, r *record.Volume, force bool) error {
-	switch {
-	case !l.MayHaveUsers(r):
+	if !l.MayHaveUsers(r) {
 		return nil
-	case force:
-		return l.Machine.Evict(ctx, l.described(p, r))
 	}
-	return l.Machine.Release(ctx, l.described(p, r))
+	g, release := l.described(p, r), l.Machine.Release
+	if force {
+		release = l.Machine.Evict
+	}
+	if err := release(ctx, g); err != nil {
+		return err
+	}
+	return l.saveWrites(ctx, p, r, g)
+}
+
+// saveWrites runs after the last writer has gone. It leaves a standby unchanged, whose writes are outdated anyway.
+func (l *Local) saveWrites(ctx context.Context, p *pool.Pool, r *record.Volume, g grant.Grant) error {
+	if g.IsDisk() || p.ImportState().Role.IsStandby {
+		return nil
+	}
+	return l.Saver.Save(ctx, p, r, func() (bool, error) { return l.Machine.Flush(g) })
 }
 
 // CheckUnused fails while anything on this host keeps a volume mounted or open, apart from the users of a dataset's

@@ -137,8 +137,13 @@ func (rc *Reconciler) poolResult(ctx context.Context, r *pass, p *pool.Pool, was
 	snapshots := p.Index.SnapshotsByDataset()
 	records := r.records[p.Name]
 	now.Volumes, now.Snapshots = make([]report.Volume, 0, len(records)), map[string]int{}
+	localSpace, err := rc.observer.LocalSpace(ctx, p, records)
+	if rc.logOnce.IsNewError("local space of "+p.Name, err) {
+		rc.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot read the free space of local volumes")
+	}
 	for _, rec := range records {
 		seen := rc.volumeResult(ctx, r, p, rec, v)
+		seen.LocalSpace, seen.UnsavedWrites = localSpace[rec.ID], rec.UnsavedWrites()
 		seen.Snapshots = snapshots[rec.Dataset.Name]
 		now.Snapshots[seen.Protocol] += seen.Snapshots
 		now.Volumes = append(now.Volumes, seen)

@@ -103,7 +103,14 @@ type Volume struct {
 	NeedsServer bool `json:"-"`
 	// KeyRecord is the value of volume.PropKey, or "".
 	KeyRecord string `json:"-"`
+	// LocalSpace is nil unless a local pod can write to the volume's dataset.
+	LocalSpace *Space `json:"-"`
+	// UnsavedWrites is the time of a detach that could not save the mapped writes, or "".
+	UnsavedWrites string `json:"-"`
 }
+
+// Space is the size of a filesystem, and the part of it that is still free in its pool.
+type Space struct{ SizeBytes, AvailableBytes int64 }
 
 // Published reports whether the volume is published to any node.
 func (s Volume) Published() bool { return len(s.PublishedTo) > 0 }

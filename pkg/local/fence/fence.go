@@ -141,16 +141,8 @@ func (f Fence) release(ctx context.Context, g grant.Grant) error {
 		if g.IsDisk() {
 			return f.releaseDisk(ctx, s)
 		}
-		return s.releaseFilesystem()
+		return s.sync()
 	})
-}
-
-// releaseFilesystem does what the unmount of an NFS client would do: it writes all data to the disks.
-func (s *survey) releaseFilesystem() error {
-	if mounts := mount.MountsAt(s.table, s.Mountpoint); len(mounts) == 0 || !s.isOfVolume(mounts[len(mounts)-1]) {
-		return nil
-	}
-	return withFile(s.Mountpoint, unix.Syncfs)
 }
 
 // withFile calls use with a read-only descriptor.

@@ -139,6 +139,20 @@ groups:
         annotations:
           summary: Unused volumes with relock are still unlocked on {{ or $labels.storage_host $labels.instance }}
           description: Their KMS is unavailable, so do not reboot the host. Run `tarn keys status` for the cause. Tarn locks the volumes when the KMS returns.
+      - alert: TarnLocalVolumeNearlyFull
+        expr: tarn_problems{reason="LocalVolumeNearlyFull"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Datasets of local pods on {{ or $labels.storage_host $labels.instance }} are nearly full
+          description: A full one drops writes through mmap without an error. Run `tarn check` there for the volumes, and expand their claims.
+      - alert: TarnLocalWritesUnsaved
+        expr: tarn_problems{reason="LocalWritesUnsaved"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Full volumes on {{ or $labels.storage_host $labels.instance }} could not save the writes of local pods
+          description: Give them space before that host restarts. Run `tarn check` there for the volumes.
       - alert: TarnVolumesLocked
         expr: tarn_locked_volumes{published="true"} > 0
         for: 5m
