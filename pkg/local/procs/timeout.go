@@ -15,21 +15,26 @@ var ErrTimeout = errors.New("timeout")
 // a thread. So a retry fails at once, instead of adding another.
 var overdue sync.Map
 
+// ticks divides a timeout. A pause of the whole program or machine then uses up only one tick, and cannot pass for a hung process.
+const ticks = 10
+
 // bounded returns the result of read, or ErrTimeout. name describes what is read.
 func bounded[T any](r Reader, name string, read func() (T, error)) (T, error) {
 	var value, zero T
 	if _, isOverdue := overdue.Load(name); !isOverdue {
-		done, timer := make(chan error, 1), time.NewTimer(r.Timeout)
-		defer timer.Stop()
+		done, ticker := make(chan error, 1), time.NewTicker(r.Timeout/ticks)
+		defer ticker.Stop()
 		go func() {
 			var err error
 			value, err = read()
 			done <- err
 		}()
-		select {
-		case err := <-done:
-			return value, err
-		case <-timer.C:
+		for range ticks {
+			select {
+			case err := <-done:
+				return value, err
+			case <-ticker.C:
+			}
 		}
 		overdue.Store(name, done)
 		go func() {
