@@ -142,7 +142,7 @@ func (r *Round) Commit(ctx context.Context) (manifest.Outcome, error) {
 			newest[v.UUID] = guid
 		}
 	}
-	return manifest.Outcome{Newest: newest, Problems: r.problems, Concerns: r.Findings.Concerns()}, nil
+	return manifest.Outcome{Newest: newest, Problems: r.problems, Concerns: append(r.Findings.Concerns(), r.keyConcerns(ctx, l)...)}, nil
 }
 
 // IsComplete reports whether the round has given the copy the state of every volume.
