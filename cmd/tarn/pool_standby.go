@@ -124,6 +124,7 @@ func describeStandby(s api.Standby) string {
 }
 
 const stepsAfterPromotion = `Pool %s is served on this host, in generation %d. Volumes that are still mounted now fail.
+If a StatefulSet has whenScaled: Delete, set that to Retain first, or step 1 deletes its claims.
 The PersistentVolumes stay. For each workload of the pool:
   1. Stop its pods:       kubectl scale --replicas 0 KIND/NAME
   2. Wait until its volumes are gone from:  kubectl get volumeattachments

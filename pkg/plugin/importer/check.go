@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/plugin/kubectl"
+	"github.com/tarn-csi/tarn/pkg/plugin/workloads"
 	"github.com/tarn-csi/tarn/pkg/takeover"
 )
 
@@ -108,6 +110,15 @@ func (j *job) strangerError() error {
 	return errors.New("another claim has taken its name, and lacks the data: pause whatever creates that claim, save anything that was written to it, and delete it")
 }
 
+// explainUseBy returns the obstacle that a pod is. Its advice must not delete the claim, because the old drivers have no trash.
+func (j *job) explainUseBy(ctx context.Context, pod kubectl.Pod) error {
+	advice, err := workloads.Find(ctx, j.Kube, []kubectl.Claim{*j.claim})
+	if len(advice.DeletesClaims) > 0 {
+		return fmt.Errorf("pod %s uses it, and scaling %s down would delete the claim: set its whenScaled to Retain, and only then stop it", pod.Name, advice.DeletesClaims[0])
+	}
+	return errors.Join(fmt.Errorf("pod %s uses it: stop the workload, so that the pod is deleted", pod.Name), err)
+}
+
 // checkUnused does not apply to a claim that already has its final volume, whose pods may be running again.
 func (j *job) checkUnused(ctx context.Context) error {
 	from, _ := j.ends()
@@ -124,10 +135,9 @@ func (j *job) checkUnused(ctx context.Context) error {
 		return err
 	}
 	pods, podErr := kubectl.List[kubectl.Pod](ctx, j.Kube, j.name().Namespace)
-	for _, p := range pods {
-		if p.Uses(j.name().Claim) { // even a completed pod blocks the deletion of its claim
-			err = fmt.Errorf("pod %s uses it: stop the workload, so that the pod is deleted", p.Name)
-		}
+	// Even a completed pod blocks the deletion of its claim.
+	if i := slices.IndexFunc(pods, func(p kubectl.Pod) bool { return p.Uses(j.name().Claim) }); i >= 0 {
+		err = j.explainUseBy(ctx, pods[i])
 	}
 	for _, finalizer := range j.claim.Finalizers {
 		if finalizer != "kubernetes.io/pvc-protection" && finalizer != "orphan" {

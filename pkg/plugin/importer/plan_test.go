@@ -133,3 +133,16 @@ func TestRepairFreesAllImmutableFields(t *testing.T) {
 		})
 	}
 }
+
+func TestAdviceToStopAPodNeverDeletesItsClaim(t *testing.T) {
+	for whenScaled, want := range map[string]string{"Delete": "set its whenScaled to Retain", "Retain": "stop the workload"} {
+		inWorld(t, whenScaled, func(w *world) {
+			w.put(ownerKey, "{apiVersion: apps/v1, kind: StatefulSet, spec: {persistentVolumeClaimRetentionPolicy: {whenScaled: "+whenScaled+"}}}")
+			w.put("pods/db-0", "{metadata: {ownerReferences: [{apiVersion: apps/v1, kind: StatefulSet, name: db, controller: true}]}, "+
+				"spec: {volumes: [{persistentVolumeClaim: {claimName: data}}]}}")
+			if out := w.run(Import, dryRun); !strings.Contains(out, want) {
+				w.t.Error(out)
+			}
+		})
+	}
+}

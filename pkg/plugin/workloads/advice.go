@@ -12,6 +12,8 @@ import (
 type Advice struct {
 	// Notes names each workload and its manager, and the steps for which there is no command.
 	Notes []string
+	// DeletesClaims names the StatefulSets that delete their claims when they are scaled down.
+	DeletesClaims []string
 	// The commands of pause run before those of stop, and those of resume after those of start.
 	pause, stop, start, resume []step
 }
@@ -55,6 +57,9 @@ func script(steps []step, flags []string) (lines []string) {
 }
 
 func (a *Advice) add(c chain, ownsClaim bool) {
+	if i := slices.IndexFunc(c, deletesWhenScaled); i >= 0 {
+		a.DeletesClaims = append(a.DeletesClaims, c[i].String())
+	}
 	top := c.top()
 	m := managerOf(top.Meta)
 	note := top.String()
