@@ -203,6 +203,7 @@ func (a *adoption) run(ctx context.Context) (volume.Volume, error) {
 	if err := a.checkLocation(ctx); err != nil {
 		return volume.Volume{}, err
 	}
+	a.warnAboutACLs()
 	if a.request.DryRun {
 		err := a.makeVolume(ctx, volume.NewUUID())
 		return a.planned, err
