@@ -134,7 +134,8 @@ func allowCommand() *cobra.Command {
 		if _, err := callHolder(c, flags, api.AllowMachine, strings.TrimSpace(args[0])); err != nil {
 			return err
 		}
-		return printParagraph(c.OutOrStdout(), args[0]+" may join again. Outside the cluster, it needs a new token. Stop its pods once, so that their volumes are published again.")
+		return printParagraph(c.OutOrStdout(), args[0]+" may join again. Outside the cluster, it needs a new token. Stop its pods once, so that their volumes are published again. "+
+			"If the former machine was stolen, rotate the master key first, because its iSCSI and NVMe key opens the disks of any node with that name.")
 	}
 	return c
 }
