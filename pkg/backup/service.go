@@ -63,7 +63,7 @@ type Config struct {
 	HostName      string
 	KMS           []string
 	ZFS           ZFS
-	ReleaseDevice func(ctx context.Context, device string) error
+	ReleaseDevice func(ctx context.Context, dataset string) error
 }
 
 // Service manages the backups of one host.

@@ -11,17 +11,20 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
-// Users describes the kernel targets, stacked devices, mounts or processes that use a
-// block device. The result is empty if the device is unused.
-func (h Host) Users(device string) ([]string, error) {
-	real, err := filepath.EvalSymlinks(device)
-	if err != nil {
-		return nil, err
+// users describes the users of a zvol's device, such as /dev/zd16. The result is empty if the device is unused.
+func (h Host) users(real, dataset string) ([]string, error) {
+	isDevice := func(path string) bool {
+		if named, isLink := zvoldev.DatasetOf(path); isLink {
+			return named == dataset
+		}
+		resolved, err := filepath.EvalSymlinks(path)
+		return err == nil && resolved == real
 	}
-	backstores, backstoreErr := h.targetUsers(real, "the iSCSI backstore ", "target/core/*/*", "udev_path")
-	subsystems, err := h.targetUsers(real, "the NVMe subsystem ", "nvmet/subsystems/*", "namespaces/*/device_path")
+	backstores, backstoreErr := h.targetUsers(isDevice, "the iSCSI backstore ", "target/core/*/*", "udev_path")
+	subsystems, err := h.targetUsers(isDevice, "the NVMe subsystem ", "nvmet/subsystems/*", "namespaces/*/device_path")
 	if err := errors.Join(backstoreErr, err); err != nil {
 		return nil, err
 	}
@@ -48,16 +51,16 @@ func (h Host) Users(device string) ([]string, error) {
 	// exclusive use of the device or of a partition on it.
 	err = tryClaim(real)
 	if errors.Is(err, unix.EBUSY) {
-		return []string{"an unknown user of the device or one of its partitions (see `lsblk " + device + "`)"}, nil
+		return []string{"an unknown user of the device or one of its partitions (see `lsblk " + real + "`)"}, nil
 	}
 	if err != nil {
-		return nil, &os.PathError{Op: "open", Path: device, Err: err}
+		return nil, &os.PathError{Op: "open", Path: real, Err: err}
 	}
 	return nil, nil
 }
 
 // targetUsers describes the items of configfs that have an attribute with the device's path.
-func (h Host) targetUsers(real, kind, items, attribute string) ([]string, error) {
+func (h Host) targetUsers(isDevice func(path string) bool, kind, items, attribute string) ([]string, error) {
 	files, err := filepath.Glob(filepath.Join(h.Sys, "kernel/config", items, attribute))
 	if err != nil {
 		return nil, err
@@ -71,8 +74,7 @@ func (h Host) targetUsers(real, kind, items, attribute string) ([]string, error)
 		if err != nil {
 			return nil, err
 		}
-		path, err := filepath.EvalSymlinks(strings.TrimSpace(string(raw)))
-		if err == nil && path == real {
+		if isDevice(strings.TrimSpace(string(raw))) {
 			item := filepath.Join(file, strings.Repeat("../", 1+strings.Count(attribute, "/")))
 			users = append(users, kind+filepath.Base(item))
 		}

@@ -19,7 +19,7 @@ func TestUsersNamesAProcessThatHasTheDeviceOpen(t *testing.T) {
 		if err := os.Symlink(device, filepath.Join(h.Proc, "77/fd/3")); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := h.Users(device); err != nil || !slices.Equal(got, want) {
+		if got, err := h.users(device, "tank/v"); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: %q, %v", comm, got, err)
 		}
 	}
@@ -32,7 +32,19 @@ func TestUsersNamesAnNVMeSubsystem(t *testing.T) {
 	h.write(device, "")
 	h.write(filepath.Join(h.Proc, "self/mountinfo"), "")
 	h.write(filepath.Join(h.Sys, "kernel/config/nvmet/subsystems/nqn.x/namespaces/1/device_path"), device+"\n")
-	if got, err := h.Users(device); err != nil || !slices.Equal(got, []string{"the NVMe subsystem nqn.x"}) {
+	if got, err := h.users(device, "tank/v"); err != nil || !slices.Equal(got, []string{"the NVMe subsystem nqn.x"}) {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+func TestUsersNamesABackstoreWhoseLinkIsLost(t *testing.T) {
+	h := newHost(t)
+	device := filepath.Join(t.TempDir(), "zd0")
+	h.write(device, "")
+	h.write(filepath.Join(h.Proc, "self/mountinfo"), "")
+	h.write(filepath.Join(h.Sys, "kernel/config/target/core/iblock_0/ours/udev_path"), "/dev/zvol/tank/a+b\n")
+	h.write(filepath.Join(h.Sys, "kernel/config/target/core/iblock_0/other/udev_path"), "/dev/zvol/tank/a\n")
+	if got, err := h.users(device, "tank/a b"); err != nil || !slices.Equal(got, []string{"the iSCSI backstore ours"}) {
 		t.Errorf("%q, %v", got, err)
 	}
 }

@@ -36,7 +36,7 @@ func (d *daemon) startReplication(background context.Context, hosted *hostDirect
 	own, others := c.Replication.Split(interfaces)
 	cfg := replica.Config{
 		Driver: c.DriverName, ZFS: client, Keys: d.volumes.Keys(), Hosts: others, BytesPerSecond: c.Replication.BandwidthBytes, Log: d.log,
-		Silence: replica.DefaultSilence, Devices: blockdev.New(d.runner),
+		Silence: replica.DefaultSilence, Devices: blockdev.NewZvols(d.runner),
 		Connect: func(host netip.AddrPort) peer.Client {
 			return peer.Client{Address: host.String(), TLS: d.tlsFiles.Client(host.String()), Dial: dialerFrom(own, host.Addr()).DialContext}
 		},

@@ -20,8 +20,8 @@ type Volume struct {
 	// UUID identifies the volume and is never reused. It has 32 lower-case hexadecimal digits.
 	// The SCSI serial number and the target's IQN are derived from the UUID.
 	UUID string
-	// Source is the filesystem's mount point (nfs) or the zvol's device path under /dev/zvol
-	// (disks).
+	// Source is the filesystem's mount point (nfs) or the zvoldev.Link of the zvol (disks), which only
+	// names the zvol.
 	Source string
 	// SizeBytes is the size that the device must have (disks).
 	SizeBytes int64

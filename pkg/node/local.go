@@ -12,7 +12,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/node/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // LocalAttacher attaches the volumes of this machine's own pools. native.Attacher implements it, and documents the methods.
@@ -102,8 +101,8 @@ func (s *Service) isLocalDisk(n deviceNumber, t attach.Target) bool {
 	if n.major == 0 {
 		return false
 	}
-	major, minor, err := s.host.DeviceNumber(zfs.DevicePath(t.Dataset))
-	return err == nil && n == deviceNumber{major, minor}
+	dataset, err := s.host.ZvolAt(n.major, n.minor)
+	return err == nil && dataset == t.Dataset
 }
 
 // recoverLocal completes a lost stage record from the volume's grant. It returns false if the mount i, or the device n,

@@ -2,8 +2,6 @@ package zfs
 
 import (
 	"context"
-	"errors"
-	"os"
 	"strconv"
 	"strings"
 
@@ -103,7 +101,7 @@ func (c *Client) Inherit(ctx context.Context, name, property string) error {
 func (c *Client) Rename(ctx context.Context, from, to string) error {
 	// zfs accepts -u (do not remount) only for filesystems.
 	plain := []string{"rename", from, to}
-	if strings.Contains(from, "@") || isZvol(from) {
+	if strings.Contains(from, "@") || isKnownZvol(from) {
 		_, err := c.zfs(ctx, plain, from, to)
 		return err
 	}
@@ -112,40 +110,4 @@ func (c *Client) Rename(ctx context.Context, from, to string) error {
 		_, err = c.zfs(ctx, plain, from, to)
 	}
 	return err
-}
-
-// zvolDir is where udev links the devices of zvols.
-const zvolDir = "/dev/zvol/"
-
-// DevicePath returns the device link of a zvol, which udev creates asynchronously. The udev
-// rule replaces spaces in the name with plus signs.
-func DevicePath(dataset string) string { return zvolDir + strings.ReplaceAll(dataset, " ", "+") }
-
-// RecreateDevice makes the kernel remove and recreate the device of an unused zvol. device is a
-// path returned by DevicePath. An interrupted call can leave the zvol without a device; calling
-// RecreateDevice again restores the device.
-func (c *Client) RecreateDevice(ctx context.Context, device string) error {
-	name := strings.TrimPrefix(device, zvolDir)
-	err := c.setVolmodes(ctx, name)
-	if blank := strings.ReplaceAll(name, "+", " "); errors.Is(err, ErrNotExist) && blank != name {
-		err = c.setVolmodes(ctx, blank)
-	}
-	return err
-}
-
-func (c *Client) setVolmodes(ctx context.Context, name string) error {
-	for _, mode := range []string{"none", "dev"} {
-		if err := c.Set(ctx, name, Setting{Name: "volmode", Value: mode}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// isZvol reports whether the dataset is a zvol. To avoid running a command, it checks
-// whether DevicePath(dataset) is a symlink. The existence of that path is not enough,
-// because a filesystem that contains zvols has a directory there.
-func isZvol(dataset string) bool {
-	info, err := os.Lstat(DevicePath(dataset))
-	return err == nil && info.Mode()&os.ModeSymlink != 0
 }

@@ -153,12 +153,6 @@ func TestRenameOfAZvolWhoseDeviceIsNotThereYet(t *testing.T) {
 	}
 }
 
-func TestDevicePathWritesBlanksAsUdevDoes(t *testing.T) {
-	if got := DevicePath("tank/a b/c"); got != "/dev/zvol/tank/a+b/c" {
-		t.Error(got)
-	}
-}
-
 func TestPartialNames(t *testing.T) {
 	for name, want := range map[string]string{"tank/a b/csi/v": "tank/a b/csi/.copy.v", "tank": ".copy.tank"} {
 		part := PartialName(name)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -231,7 +232,7 @@ func (a guestAdmin) Receive(name string) error {
 // device waits for the device of a zvol.
 func (a guestAdmin) device(name string, flags int) (f *os.File, err error) {
 	err = poll.Within(stepTimeout).Wait(context.Background(), "the device of "+name, func() (err error) {
-		if f, err = os.OpenFile(zfs.DevicePath(name), flags, 0); errors.Is(err, os.ErrNotExist) {
+		if f, err = os.OpenFile(zvoldev.Link(name), flags, 0); errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 		return poll.Stop(err)

@@ -48,17 +48,23 @@ func allowsPartitions(mode, moduleDefault string) bool {
 	return mode == "full" || mode == "geom" || mode == "default" && moduleDefault != "2" && moduleDefault != "3"
 }
 
-// deviceTimeout limits the wait for ZFS and udev.
+// deviceTimeout limits the wait for ZFS.
 const deviceTimeout = 2 * time.Minute
 
-// OpenDevice waits for the device of a new zvol with volmode=dev, and opens it. It accepts neither the device of another
-// zvol, nor one that CheckVolmode rejects.
+// OpenDevice waits for the device of a new zvol with volmode=dev, and opens it. It accepts no device that CheckVolmode rejects.
 func (c *Client) OpenDevice(ctx context.Context, zvol string, flag int) (f *os.File, err error) {
 	waiting, cancel := context.WithTimeout(ctx, deviceTimeout)
 	defer cancel()
-	transient := []error{fs.ErrNotExist, unix.ENXIO, zvoldev.ErrStaleLink, zvoldev.ErrOutdated}
+	transient := []error{fs.ErrNotExist, unix.ENXIO, zvoldev.ErrRestartSys, zvoldev.ErrOutdated}
+	pace := zvoldev.PaceAfter(zvoldev.LinkDelay)
 	for range BusyBackoff.Attempts(waiting) {
-		f, err = c.openDevice(ctx, zvol, flag)
+		var d *zvoldev.Device
+		if d, err = zvoldev.OpenHinted(zvol); err != nil {
+			pace.Do(func() { d, err = zvoldev.Open(waiting, zvol) })
+		}
+		if err == nil {
+			f, err = c.reopen(ctx, d, flag)
+		}
 		if !slices.ContainsFunc(transient, func(kind error) bool { return errors.Is(err, kind) }) {
 			return f, err
 		}
@@ -66,29 +72,30 @@ func (c *Client) OpenDevice(ctx context.Context, zvol string, flag int) (f *os.F
 	return nil, fmt.Errorf("the device of %s did not appear: %w: %s", zvol, err, zvoldev.Remedy(err))
 }
 
-// openDevice identifies the device before it asks for write access, which the wrong zvol might refuse.
-func (c *Client) openDevice(ctx context.Context, zvol string, flag int) (*os.File, error) {
-	link, err := os.Open(DevicePath(zvol))
-	if err != nil {
-		return nil, err
-	}
-	defer link.Close() //nolint:errcheck // it was only read
-	device, err := zvoldev.Inspect(int(link.Fd()))
-	if err != nil {
-		return nil, err
-	}
-	if device.Dataset != zvol {
-		return nil, zvoldev.ErrStaleLink
-	}
-	if device.AllowsPartitions {
-		if err := c.CheckVolmode(ctx, device); err != nil {
+// reopen closes d.
+func (c *Client) reopen(ctx context.Context, d *zvoldev.Device, flag int) (*os.File, error) {
+	defer d.Close() //nolint:errcheck // it was only read
+	if d.AllowsPartitions {
+		if err := c.CheckVolmode(ctx, d.Info); err != nil {
 			return nil, err
 		}
 	}
-	// The link can change at any time, but an open device keeps its number.
-	fd, err := unix.Open(fmt.Sprintf("/proc/self/fd/%d", link.Fd()), flag|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return nil, &fs.PathError{Op: "open", Path: link.Name(), Err: err}
+	return d.Reopen(flag)
+}
+
+// RecreateDevice makes the kernel remove and recreate the device of an unused zvol. An interrupted call can
+// leave the zvol without a device; calling RecreateDevice again restores the device.
+func (c *Client) RecreateDevice(ctx context.Context, zvol string) error {
+	for _, mode := range []string{"none", "dev"} {
+		if err := c.Set(ctx, zvol, Setting{Name: "volmode", Value: mode}); err != nil {
+			return err
+		}
 	}
-	return os.NewFile(uintptr(fd), link.Name()), nil
+	return nil
+}
+
+// isKnownZvol reports whether a dataset is a zvol whose device is easy to find. It runs no command.
+func isKnownZvol(dataset string) bool {
+	d, err := zvoldev.OpenHinted(dataset)
+	return err == nil && d.Close() == nil
 }

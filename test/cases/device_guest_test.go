@@ -4,6 +4,7 @@ package cases
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,12 +14,12 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
-// A call waits for a zvol's device and reports an error if it does not appear. The retry
-// uses the same zvol.
+// A publish does not depend on udev, which can be minutes late on a busy host.
 func TestC13TheDeviceOfAZvolIsLate(t *testing.T) {
 	letGo := func() { realhost.Sh(t, "udevadm", "control", "--start-exec-queue") }
 	hold := func() {
@@ -39,48 +40,11 @@ func TestC13TheDeviceOfAZvolIsLate(t *testing.T) {
 		if exists(device) {
 			t.Fatal("the link is there, so nothing is late")
 		}
-		published := make(chan error, 1)
-		ctx, cancel := context.WithTimeout(t.Context(), rpcTimeout)
-		if k == 0 { // the device never appears
-			cancel()
-			ctx, cancel = context.WithTimeout(t.Context(), 4*time.Second)
+		v.publish()
+		if exists(device) {
+			t.Error("something was made in the link's place")
 		}
-		go func() {
-			_, err := p.ControllerPublishVolume(ctx, v.publishRequest())
-			published <- err
-		}()
-		if k == 0 {
-			wantCode(t, "a device that never comes", <-published, "", codes.Unavailable, codes.DeadlineExceeded)
-			if exists(device) {
-				t.Error("something was made in the device's place")
-			}
-			letGo()
-		} else {
-			select {
-			case err := <-published:
-				t.Errorf("the publish does not wait: %v", err)
-				letGo()
-			case <-time.After(time.Second):
-				letGo()
-				if err := <-published; err != nil {
-					t.Errorf("the device came, and the publish: %v", err)
-				}
-			}
-		}
-		cancel()
-		r := creation(name, "iscsi", 64*mib, asBlock())
-		poll.Retry(t, "the next create succeeds", func() error {
-			_, err := p.CreateVolume(soon(t), r)
-			return err
-		})
-		poll.Retry(t, "the next publish succeeds", func() error {
-			answer, err := p.ControllerPublishVolume(soon(t), v.publishRequest())
-			v.info = answer.GetPublishContext()
-			return err
-		})
-		if st, err := os.Stat(device); err != nil || st.Mode()&os.ModeDevice == 0 {
-			t.Errorf("%s: %v, %v", device, st, err)
-		}
+		letGo()
 		if k == 0 {
 			v.stage()
 			v.unstage()
@@ -250,11 +214,14 @@ func TestC55HostileIdsTouchNothing(t *testing.T) {
 // removing an earlier zvol with the same name.
 func TestLostDeviceIsRecreated(t *testing.T) {
 	v := newBlock(t, newAPI(), "lost")
-	device := "/dev/zvol/" + v.dataset()
-	realhost.Sh(t, "udevadm", "settle", "--timeout=60")
-	if err := os.Remove(device); err != nil {
-		t.Fatal(err)
-	}
+	realhost.Sh(t, "zfs", "set", "volmode=none", v.dataset())
+	poll.Until(t, "the device goes", func() bool {
+		d, err := zvoldev.Open(soon(t), v.dataset())
+		if err == nil {
+			step(t, d.Close())
+		}
+		return errors.Is(err, zvoldev.ErrNoDevice)
+	})
 	v.up()
 	if mode := strings.TrimSpace(realhost.Sh(t, "zfs", "get", "-H", "-o", "value", "volmode", v.dataset())); mode != "dev" {
 		t.Errorf("volmode is %s", mode)

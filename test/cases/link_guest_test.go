@@ -3,19 +3,19 @@
 package cases
 
 import (
-	"context"
 	"errors"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/controller/access"
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/local/grant"
@@ -44,17 +44,38 @@ func newLinkedDisks(t *testing.T, name string) (wanted, other *vol) {
 func TestARestoreNeverOpensAnotherZvol(t *testing.T) {
 	wanted, other := newLinkedDisks(t, "link")
 	client := newZFSClient(t)
-	link := zfs.DevicePath(wanted.dataset())
+	link := zvoldev.Link(wanted.dataset())
 	right := must[string](t, "resolve")(filepath.EvalSymlinks(link))
-	realhost.Sh(t, "ln", "-sfr", zfs.DevicePath(other.dataset()), link)
+	realhost.Sh(t, "ln", "-sfr", zvoldev.Link(other.dataset()), link)
 
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	if _, err := client.OpenDevice(ctx, wanted.dataset(), os.O_WRONLY); !errors.Is(err, zvoldev.ErrStaleLink) {
-		t.Fatalf("got %v", err)
+	device := must[*os.File](t, "open")(client.OpenDevice(soon(t), wanted.dataset(), os.O_WRONLY))
+	name, err := zvoldev.Name(int(device.Fd()))
+	if step(t, errors.Join(err, device.Close())); name != wanted.dataset() {
+		t.Errorf("opened %s", name)
 	}
 	realhost.Sh(t, "ln", "-sfr", right, link)
-	step(t, must[*os.File](t, "open")(client.OpenDevice(soon(t), wanted.dataset(), os.O_WRONLY)).Close())
+	wanted.remove()
+	other.remove()
+}
+
+// A rollback and an adoption need the users of a disk, and a deletion removes its logical volumes.
+func TestTheUsersOfAZvolNeedNoLink(t *testing.T) {
+	wanted, other := newLinkedDisks(t, "users")
+	realhost.Sh(t, "modprobe", "dm_mod")
+	for _, v := range []*vol{wanted, other} {
+		realhost.Sh(t, "dmsetup", "create", path.Base(v.id), "--uuid", "LVM-"+path.Base(v.id), "--table", "0 8 linear "+zvoldev.Link(v.dataset())+" 0")
+	}
+	realhost.Sh(t, "udevadm", "settle", "--timeout=60")
+	realhost.Sh(t, "ln", "-sfr", zvoldev.Link(other.dataset()), zvoldev.Link(wanted.dataset()))
+	realhost.Sh(t, "rm", zvoldev.Link(other.dataset()))
+	zvols := blockdev.NewZvols(run.New(logrus.New()))
+	step(t, zvols.ReleaseDevice(soon(t), wanted.dataset()))
+	if left := realhost.Sh(t, "dmsetup", "ls"); strings.Contains(left, "users-wanted") || !strings.Contains(left, "users-other") {
+		t.Errorf("these logical volumes are left: %s", left)
+	}
+	if users := must[[]string](t, "Users")(zvols.Users(other.dataset())); len(users) != 1 {
+		t.Errorf("the users are %q", users)
+	}
 	wanted.remove()
 	other.remove()
 }
@@ -62,9 +83,9 @@ func TestARestoreNeverOpensAnotherZvol(t *testing.T) {
 // Here, the link changes right after its check.
 func TestAReadOnlyGrantNeverProtectsAnotherZvol(t *testing.T) {
 	wanted, other := newLinkedDisks(t, "protect")
-	link := zfs.DevicePath(wanted.dataset())
+	link := zvoldev.Link(wanted.dataset())
 	right := must[string](t, "resolve")(filepath.EvalSymlinks(link))
-	wrong := must[string](t, "resolve")(filepath.EvalSymlinks(zfs.DevicePath(other.dataset())))
+	wrong := must[string](t, "resolve")(filepath.EvalSymlinks(zvoldev.Link(other.dataset())))
 	opener := zvol.NewOpener(logrus.New())
 	opener.Open = func(path string) (zvol.Device, error) {
 		defer realhost.Sh(t, "ln", "-sfr", wrong, link)

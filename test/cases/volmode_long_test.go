@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
@@ -41,7 +40,7 @@ func stallZvolWorker(t *testing.T) (resume func()) {
 func TestAPublishWaitsForTheFinalDevice(t *testing.T) {
 	resume := stallZvolWorker(t)
 	v := newBlock(t, newAPI(), "final")
-	poll.Until(t, "the first device appears", func() bool { return exists(zfs.DevicePath(v.dataset())) })
+	poll.Until(t, "the first device appears", func() bool { return exists(zvoldev.Link(v.dataset())) })
 	_, err := v.p.ControllerPublishVolume(soon(t), v.publishRequest())
 	wantCode(t, "a publish of the first device", err, "volmode", codes.Unavailable)
 	resume()
@@ -53,7 +52,7 @@ func TestAPublishWaitsForTheFinalDevice(t *testing.T) {
 func TestABackupWaitsForTheFinalDevice(t *testing.T) {
 	resume, client := stallZvolWorker(t), newZFSClient(t)
 	v := newBlock(t, newAPI(), "final-backup")
-	poll.Until(t, "the first device appears", func() bool { return exists(zfs.DevicePath(v.dataset())) })
+	poll.Until(t, "the first device appears", func() bool { return exists(zvoldev.Link(v.dataset())) })
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	defer cancel()
 	if device, err := client.OpenDevice(ctx, v.dataset(), os.O_RDONLY); err == nil {
@@ -71,7 +70,7 @@ func TestABackupWaitsForTheFinalDevice(t *testing.T) {
 func TestARestoredVolmodeOutdatesTheDevice(t *testing.T) {
 	v, client := newBlock(t, newAPI(), "restored"), newZFSClient(t)
 	check := func() error {
-		d, err := zvol.HostDevice(zfs.DevicePath(v.dataset()))
+		d, err := zvol.HostDevice(zvoldev.Link(v.dataset()))
 		if err != nil {
 			return err
 		}

@@ -21,7 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/rebind"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
@@ -204,7 +204,7 @@ func (s *site) write(c *claim) {
 	s.audit(s) // the ledger must have the volume's first state
 	c.data = s.newName(s.name)
 	s.must(d.host.Pool.Write(d.name(), writeBytes))
-	if disk := d.host.Disk(zfs.DevicePath(d.name())); disk != nil {
+	if disk := d.host.Disk(zvoldev.Link(d.name())); disk != nil {
 		disk.Write([]byte(c.data))
 	} else {
 		s.must(os.WriteFile(filepath.Join(d.host.Pool.Content(d.name()), "data"), []byte(c.data), 0o644))

@@ -10,11 +10,11 @@ import (
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/local/fence"
 	"github.com/tarn-csi/tarn/pkg/local/grant"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // Attacher implements attach.Attacher and attach.Severer for filesystems and disks.
@@ -69,16 +69,15 @@ func (a Attacher) Reachable(_ context.Context, t attach.Target) error {
 }
 
 // Attach returns the dataset of a filesystem, or the device of a zvol.
-func (Attacher) Attach(_ context.Context, t attach.Target, _ *chap.Credentials) (attach.Device, error) {
+func (Attacher) Attach(ctx context.Context, t attach.Target, _ *chap.Credentials) (attach.Device, error) {
 	if t.Share != "" {
 		return attach.Device{Path: t.Dataset}, nil
 	}
-	d, err := zvol.HostDevice(zfs.DevicePath(t.Dataset))
+	d, err := zvoldev.Open(ctx, t.Dataset)
 	if err != nil {
 		return attach.Device{}, fault.New(fault.Unavailable, "cannot open the zvol of volume %s: %w", t.VolumeID, err)
 	}
-	path, err := d.Path()
-	return attach.Device{Path: path, Major: d.Major, Minor: d.Minor}, errors.Join(err, d.Close())
+	return attach.Device{Path: d.Path, Major: d.Major, Minor: d.Minor}, d.Close()
 }
 
 // Find implements attach.Attacher.

@@ -21,7 +21,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/fake/fakebackup"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
@@ -64,7 +64,7 @@ func (h *host) must(r backup.Result, err error) []backup.Row {
 
 func (h *host) write(dataset, text string) {
 	rig.Must(h.T, h.Pool.Write(dataset, 8<<10))
-	if disk := h.Disk(zfs.DevicePath(dataset)); disk != nil {
+	if disk := h.Disk(zvoldev.Link(dataset)); disk != nil {
 		disk.Write([]byte(text))
 	} else {
 		rig.Must(h.T, os.WriteFile(filepath.Join(h.Pool.Content(dataset), "data"), []byte(text), 0o644))

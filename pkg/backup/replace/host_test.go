@@ -15,7 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/fake/fakebackup"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
@@ -80,7 +80,7 @@ func (h *host) volume(volumeID string) *record.Volume {
 func (h *host) write(id, text string) {
 	name := h.volume(id).Dataset.Name
 	rig.Must(h.T, h.Pool.Write(name, 8<<10))
-	if disk := h.Disk(zfs.DevicePath(name)); disk != nil {
+	if disk := h.Disk(zvoldev.Link(name)); disk != nil {
 		disk.Write([]byte(text))
 	} else {
 		rig.Must(h.T, os.WriteFile(filepath.Join(h.Pool.Content(name), "data"), []byte(text), 0o644))

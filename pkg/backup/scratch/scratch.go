@@ -29,7 +29,7 @@ type Space struct {
 	ZFS   ZFS
 	Pools *pool.Set
 	// ReleaseDevice is that of pool.Host. The host may activate the logical volumes on a temporary zvol.
-	ReleaseDevice func(ctx context.Context, device string) error
+	ReleaseDevice func(ctx context.Context, dataset string) error
 	Log           logrus.FieldLogger
 
 	inUse sync.Map
@@ -119,7 +119,7 @@ func (s *Space) destroyDataset(ctx context.Context, name string) (err error) {
 		case errors.Is(err, zfs.ErrNotExist):
 			return nil
 		case errors.Is(err, zfs.ErrBusy):
-			err = errors.Join(err, s.ReleaseDevice(ctx, zfs.DevicePath(name)))
+			err = errors.Join(err, s.ReleaseDevice(ctx, name))
 		case errors.Is(err, zfs.ErrDependents):
 			if err := s.destroyForeignSnapshots(ctx, name); err != nil {
 				return err

@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/local/grant"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // Machine is the storage host.
@@ -75,14 +76,10 @@ func (Linux) ImportID(dataset string) (string, error) { return zfs.ImportID(data
 // PrepareDisk implements Machine.
 func (m Linux) PrepareDisk(ctx context.Context, g grant.Grant, sizeBytes int64) error {
 	isServed := func() (bool, error) { return false, nil }
-	return m.Zvols.With(ctx, zfs.DevicePath(g.Dataset), sizeBytes, isServed, func(d zvol.Device) error {
+	return m.Zvols.With(ctx, zvoldev.Link(g.Dataset), sizeBytes, isServed, func(d zvol.Device) error {
 		if !g.ReadOnly {
 			return nil
 		}
-		path, err := d.Path()
-		if err != nil {
-			return err
-		}
-		return fence.Protect(path, true)
+		return fence.Protect(d.Path, true)
 	})
 }

@@ -153,13 +153,13 @@ func (a *adoption) repairRootRecord(ctx context.Context, root zfs.Dataset, k rec
 	return a.ad.keys.WriteRecord(ctx, root, k)
 }
 
-// waitForDevice waits until udev has created the device link of a zvol that was just unlocked.
+// waitForDevice waits until ZFS has created the device of a zvol that was just unlocked.
 // It returns no error on a timeout, because planZvol reports a missing device.
 func (a *adoption) waitForDevice(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, pool.BusyTimeout)
 	defer cancel()
 	for range zfs.BusyBackoff.Attempts(ctx) {
-		if _, err := a.ad.cfg.Devices.Users(zfs.DevicePath(a.dataset.Name)); err == nil {
+		if _, err := a.ad.cfg.Devices.Users(a.dataset.Name); err == nil {
 			return
 		}
 	}

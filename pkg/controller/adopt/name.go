@@ -7,15 +7,15 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // datasetName converts user input into a dataset name. The input can be a dataset name,
 // optionally with a trailing slash, or a device path in /dev/zvol. Any other path is
 // rejected as ambiguous, because several datasets can have the same mountpoint.
 func (ad *Adopter) datasetName(ctx context.Context, typed string) (string, error) {
-	if zvol, ok := strings.CutPrefix(typed, zfs.DevicePath("")); ok {
-		typed = strings.ReplaceAll(zvol, "+", " ")
+	if zvol, ok := zvoldev.DatasetOf(typed); ok {
+		typed = zvol
 	}
 	if !strings.HasPrefix(typed, "/") && !strings.HasPrefix(typed, ".") {
 		return strings.TrimRight(typed, "/"), nil

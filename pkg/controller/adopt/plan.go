@@ -123,12 +123,12 @@ func (a *adoption) checkMountpoint(ctx context.Context) error {
 // planZvol checks that a zvol can become a volume. It returns the user properties and the native
 // properties to set.
 func (a *adoption) planZvol(ctx context.Context, uuid string) (marks, native []zfs.Setting, err error) {
-	d, device := a.dataset, zfs.DevicePath(a.dataset.Name)
+	d := a.dataset
 	bytes := d.Bytes("volsize")
 	if a.request.SizeBytes != 0 && a.request.SizeBytes != bytes {
 		return nil, nil, fault.New(fault.Invalid, "cannot resize during adoption: a zvol keeps its size of %s; omit --size and expand the volume later", volume.Size(bytes))
 	}
-	users, err := a.ad.cfg.Devices.Users(device)
+	users, err := a.ad.cfg.Devices.Users(d.Name)
 	if err != nil {
 		return nil, nil, fault.New(fault.Precondition, "%s cannot be adopted: cannot inspect its device (%w): check that volmode is not none", d.Name, err)
 	}
@@ -143,7 +143,7 @@ func (a *adoption) planZvol(ctx context.Context, uuid string) (marks, native []z
 	if err := p.NormalizeBlocks(); err != nil {
 		return nil, nil, err
 	}
-	caps, err := a.zvolCapabilities(ctx, &p, device)
+	caps, err := a.zvolCapabilities(ctx, &p)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -155,7 +155,7 @@ func (a *adoption) planZvol(ctx context.Context, uuid string) (marks, native []z
 
 // zvolCapabilities returns the stored form of a zvol's capabilities, and sets the filesystem type
 // in p. A former volume keeps both, unless the request says how the zvol is used.
-func (a *adoption) zvolCapabilities(ctx context.Context, p *class.Params, device string) (caps []string, err error) {
+func (a *adoption) zvolCapabilities(ctx context.Context, p *class.Params) (caps []string, err error) {
 	switch {
 	case a.request.Block && a.request.FSType != "":
 		return nil, fault.New(fault.Invalid, "a block volume has no filesystem type")
@@ -163,7 +163,7 @@ func (a *adoption) zvolCapabilities(ctx context.Context, p *class.Params, device
 	case a.former != nil && a.request.FSType == "":
 		return a.former.Caps, nil
 	default:
-		if p.FSType, err = a.fsTypeOn(ctx, device); err != nil {
+		if p.FSType, err = a.fsTypeOn(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -172,8 +172,8 @@ func (a *adoption) zvolCapabilities(ctx context.Context, p *class.Params, device
 
 // fsTypeOn returns the filesystem type on a zvol. It fails if the type is unsupported or
 // differs from the request, because nodes would refuse to mount the volume.
-func (a *adoption) fsTypeOn(ctx context.Context, device string) (string, error) {
-	fsType, what, err := a.ad.cfg.Devices.Filesystem(ctx, device)
+func (a *adoption) fsTypeOn(ctx context.Context) (string, error) {
+	fsType, what, err := a.ad.cfg.Devices.Filesystem(ctx, a.dataset.Name)
 	switch {
 	case err != nil:
 		return "", err

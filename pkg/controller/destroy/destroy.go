@@ -134,7 +134,7 @@ func (ds *Destroyer) destroyWhenIdle(ctx context.Context, r *record.Volume) erro
 // A filesystem has no device, and fuser cannot find it, because only other mount namespaces still have it mounted.
 func findUsersCommand(r *record.Volume) string {
 	if r.Dataset.Type() == zfs.Volume {
-		return "fuser -v '" + r.Device() + "'"
+		return "fuser -v '" + r.ZvolLink() + "'"
 	}
 	// The kernel writes a space in the name as \040 (mangle in fs/proc_namespace.c).
 	return "grep -lsF ' zfs " + strings.ReplaceAll(r.Dataset.Name, " ", `\040`) + " ' /proc/*/mountinfo"

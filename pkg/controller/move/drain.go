@@ -270,7 +270,7 @@ func (m *Mover) release(ctx context.Context, pools []*pool.Pool, records []*reco
 		if dir, mounted := mounts[r.Dataset.Name]; mounted {
 			dirs[r], sources[dir] = dir, true
 		}
-		sources[r.Device()] = true
+		sources[r.ZvolLink()] = true
 		// A damaged or unpublished volume can have the same UUID as a volume in another pool. Ignore
 		// such a UUID, so that the other volume keeps its export.
 		if r.Err == nil && len(r.Publications) > 0 {
@@ -338,7 +338,7 @@ func (m *Mover) releaseZvol(ctx context.Context, r *record.Volume) error {
 	defer cancel()
 	err := wait.Err()
 	for range zfs.BusyBackoff.Attempts(wait) {
-		if err = m.cfg.Host.ReleaseDevice(ctx, r.Device()); err == nil {
+		if err = m.cfg.Host.ReleaseDevice(ctx, r.Dataset.Name); err == nil {
 			return nil
 		}
 	}

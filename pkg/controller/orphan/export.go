@@ -8,7 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // listExports reads the kernel's exports, even if their servers are down.
@@ -106,7 +106,7 @@ func (f *Finder) otherExports(ctx context.Context) ([]Orphan, error) {
 // parentOf returns the parent dataset that contains a directory or device, or "".
 func (f *Finder) parentOf(source string) string {
 	for _, p := range f.pools.All() {
-		for _, above := range []string{p.Inherited().Mountpoint, zfs.DevicePath(p.Parent)} {
+		for _, above := range []string{p.Inherited().Mountpoint, zvoldev.Link(p.Parent)} {
 			if strings.HasPrefix(above, "/") && strings.HasPrefix(source+"/", above+"/") {
 				return p.Parent
 			}

@@ -25,9 +25,9 @@ type Host interface {
 	ReleaseFilesystem(ctx context.Context, dir string, alive []netip.Addr) error
 	// ReleaseDevice deactivates the LVM logical volumes that the host has activated on a zvol.
 	// If the zvol is still in use afterwards, the error names its users.
-	ReleaseDevice(ctx context.Context, device string) error
+	ReleaseDevice(ctx context.Context, dataset string) error
 	// Users describes the targets, mounts and processes of this host that use a zvol's device.
-	Users(device string) ([]string, error)
+	Users(dataset string) ([]string, error)
 	// BlankBytes returns the value of logicalreferenced that a zvol had before its first write.
 	BlankBytes(ctx context.Context, zvol zfs.Dataset) (int64, error)
 	// LooksEmpty reports whether a dataset holds no data.

@@ -91,7 +91,7 @@ func (p *Pool) WantsAtime(own string) bool { return own == "on" || own == "" && 
 // is the volume's mount point, or "" if it is not mounted.
 func (s *Set) ReleaseBusy(ctx context.Context, r *record.Volume, dir string) error {
 	if r.Dataset.Type() == zfs.Volume {
-		return s.cfg.Host.ReleaseDevice(ctx, r.Device())
+		return s.cfg.Host.ReleaseDevice(ctx, r.Dataset.Name)
 	}
 	alive, err := s.cfg.LiveClients(ctx)
 	if err != nil {

@@ -19,7 +19,7 @@ func (pb *Publisher) exportedAs(ctx context.Context, r *record.Volume) ([]string
 	if uuid, known := pb.pools.Publications().UUID(r.ID); known {
 		return []string{uuid}, nil
 	}
-	source := r.Device()
+	source := r.ZvolLink()
 	if r.DatasetKind() == volume.Filesystem {
 		dir, mounted, err := pb.cfg.Host.MountedAt(ctx, r.Dataset.Name)
 		if err != nil || !mounted {

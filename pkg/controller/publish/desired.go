@@ -65,7 +65,7 @@ func exportOf(p *pool.Pool, r *record.Volume) export.Volume {
 // exportBelow returns the export of a volume whose parent has the mountpoint base. It has neither
 // portals nor grants.
 func exportBelow(base string, r *record.Volume) export.Volume {
-	v := export.Volume{ID: r.ID.String(), UUID: r.ExportID, SizeBytes: r.SizeBytes, Source: r.Device()}
+	v := export.Volume{ID: r.ID.String(), UUID: r.ExportID, SizeBytes: r.SizeBytes, Source: r.ZvolLink()}
 	if r.DatasetKind() == volume.Filesystem {
 		v.Source, v.FilesystemID = r.Mountpoint(base), r.FilesystemID
 		v.Squash = export.Squash{Mode: r.Params.Squash, AnonUID: r.Params.AnonUID, AnonGID: r.Params.AnonGID}

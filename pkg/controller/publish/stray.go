@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // CheckAbandoned checks that an export is safe to remove. It returns an error if the export
@@ -42,8 +42,8 @@ func (pb *Publisher) CheckAbandoned(ctx context.Context, st export.Status) error
 
 // DatasetAt returns the dataset of a device or mount point, or "".
 func (pb *Publisher) DatasetAt(ctx context.Context, source string) (string, error) {
-	if name, ok := strings.CutPrefix(source, zfs.DevicePath("")); ok {
-		return strings.ReplaceAll(name, "+", " "), nil
+	if name, ok := zvoldev.DatasetOf(source); ok {
+		return name, nil
 	}
 	mounts, err := pb.cfg.Host.Mounts(ctx)
 	for name, dir := range mounts {

@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // earlyTargets restores the missing disk targets of a pool while the pool is still being
@@ -67,7 +68,7 @@ func (e *earlyTargets) scanner(ctx context.Context) pool.ChildrenReader {
 			if len(e.state.before[protocol].ByUUID) == 0 && len(open) == 0 {
 				// The host has probably rebooted. ZFS would load each closed zvol twice, once for the
 				// listing and once for its target. An open zvol stays loaded.
-				open = early.OpenDevices(listCtx, zfs.DevicePath(parent))
+				open = early.OpenDevices(listCtx, zvoldev.Link(parent))
 			}
 		}
 		defer open.closeAll()
@@ -133,7 +134,7 @@ type openZvols map[string]io.Closer
 
 // take removes a dataset's device from the map, and returns a function that closes the device.
 func (o openZvols) take(dataset string) func() {
-	path := zfs.DevicePath(dataset)
+	path := zvoldev.Link(dataset)
 	device, ok := o[path]
 	if !ok {
 		return func() {}

@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // maxProperty is the maximum length of a ZFS user property value: ZAP_MAXVALUELEN minus the
@@ -166,8 +167,8 @@ func (r *Volume) IndexKey() string {
 	return r.Dataset.Name
 }
 
-// Device returns the path of the zvol's device on this host.
-func (r *Volume) Device() string { return zfs.DevicePath(r.Dataset.Name) }
+// ZvolLink returns the name of a disk in exports and messages. To open the disk, use zvoldev.Open.
+func (r *Volume) ZvolLink() string { return zvoldev.Link(r.Dataset.Name) }
 
 // ErrorText returns the text of r.Err, or "" for a valid volume.
 func (r *Volume) ErrorText() string {

@@ -143,11 +143,11 @@ func (rv *Reverter) releaseDevice(ctx context.Context, r *record.Volume) error {
 	defer cancel()
 	err := wait.Err()
 	for range zfs.BusyBackoff.Attempts(wait) {
-		if err = rv.cfg.Host.ReleaseDevice(ctx, r.Device()); err != nil {
+		if err = rv.cfg.Host.ReleaseDevice(ctx, r.Dataset.Name); err != nil {
 			break
 		}
 		var users []string
-		users, err = rv.cfg.Host.Users(r.Device())
+		users, err = rv.cfg.Host.Users(r.Dataset.Name)
 		if len(users) > 0 {
 			err = errors.New("stop " + strings.Join(users, " and "))
 		} else if err == nil || errors.Is(err, fs.ErrNotExist) {

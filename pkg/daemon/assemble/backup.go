@@ -42,7 +42,7 @@ func Backups(c config.Config, targets BackupTargets, volumes *controller.Service
 		return nil, err
 	}
 	client.UseModule()
-	cfg.Volumes, cfg.Driver, cfg.ZFS, cfg.ReleaseDevice = volumes, c.DriverName, client, blockdev.New(runner).ReleaseDevice
+	cfg.Volumes, cfg.Driver, cfg.ZFS, cfg.ReleaseDevice = volumes, c.DriverName, client, blockdev.NewZvols(runner).ReleaseDevice
 	for _, k := range c.KMS {
 		cfg.KMS = append(cfg.KMS, k.Name)
 	}

@@ -26,7 +26,7 @@ const staleAfter = time.Minute
 type storageHost struct {
 	*zfs.Client
 	*nfsd.Releaser
-	blockdev.Host
+	blockdev.Zvols
 }
 
 // newVolumes builds the controller service. If passive is true, the service is safe to use
@@ -41,7 +41,7 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 	if err != nil {
 		return nil, err
 	}
-	zvols := newOpener(client, runner, log)
+	zvols := newOpener(client, log)
 	exporters, err := newExporters(c, zvols, runner, log, passive)
 	if err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 		pools = append(pools, v)
 	}
 	addFailover(pools, log)
-	host := storageHost{client, nfsd.NewReleaser(), blockdev.New(runner)}
+	host := storageHost{client, nfsd.NewReleaser(), blockdev.NewZvols(runner)}
 	var movable pool.MovableHost
 	if c.HasMovablePools() {
 		movable = host

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/export/configfs"
@@ -55,10 +54,9 @@ func newExporters(c config.Config, zvols *zvol.Opener, runner *run.Runner, log l
 	return exporters, nil
 }
 
-func newOpener(client *zfs.Client, runner *run.Runner, log logrus.FieldLogger) *zvol.Opener {
+func newOpener(client *zfs.Client, log logrus.FieldLogger) *zvol.Opener {
 	zvols := zvol.NewOpener(log)
-	zvols.Recreate = zvol.DeviceRestorer{Users: blockdev.New(runner).Users, Recreate: client.RecreateDevice}.Restore
-	zvols.TriggerUdev = zvol.TriggerUnlinkedZvols
+	zvols.Recreate = client.RecreateDevice
 	zvols.CheckVolmode = client.CheckVolmode
 	return zvols
 }

@@ -25,24 +25,30 @@ import (
 	"github.com/tarn-csi/tarn/pkg/takeover/mover"
 	"github.com/tarn-csi/tarn/pkg/takeover/oldtarget"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // Adopter returns the part that turns the datasets of this machine into volumes.
 func Adopter(volumes *controller.Service, runner *run.Runner) *adopt.Adopter {
-	return volumes.NewAdopter(hostDevices{blockdev.New(runner), mount.NewFilesystems(runner)})
+	return volumes.NewAdopter(hostDevices{blockdev.NewZvols(runner), mount.NewFilesystems(runner)})
 }
 
 // hostDevices implements adopt.Devices for the local machine.
 type hostDevices struct {
-	blockdev.Host
+	blockdev.Zvols
 	filesystems *mount.Filesystems
 }
 
-func (h hostDevices) Filesystem(ctx context.Context, device string) (fsType, what string, err error) {
-	if err := blockdev.DropCache(device); err != nil {
+func (h hostDevices) Filesystem(ctx context.Context, dataset string) (fsType, what string, err error) {
+	d, err := zvoldev.Open(ctx, dataset)
+	if err != nil {
 		return "", "", err
 	}
-	c, err := h.filesystems.Probe(ctx, device)
+	defer d.Close() //nolint:errcheck // it was only read
+	if err := blockdev.DropCache(d.Path); err != nil {
+		return "", "", err
+	}
+	c, err := h.filesystems.Probe(ctx, d.Path)
 	return c.FSType, c.Description, err
 }
 
@@ -60,8 +66,8 @@ func Mover(c config.Config, volumes *controller.Service, runner *run.Runner, log
 	}
 	return &mover.Mover{
 		Parents: c.ImportFrom, HostNames: []string{strings.ToLower(name), c.HostName, c.NodeName}, Resolve: resolveName, Addresses: ownAddresses,
-		Volumes: volumes, Adopter: Adopter(volumes, runner), ZFS: client, Zvols: newOpener(client, runner, log), NFS: nfsd.NewReleaser(),
-		ExportsFile: "/etc/exports", Users: blockers.Describe, DeviceUsers: blockdev.New(runner).Users, Log: log,
+		Volumes: volumes, Adopter: Adopter(volumes, runner), ZFS: client, Zvols: newOpener(client, log), NFS: nfsd.NewReleaser(),
+		ExportsFile: "/etc/exports", Users: blockers.Describe, DeviceUsers: blockdev.NewZvols(runner).Users, Log: log,
 		Configfs: configfs.NewHost(configfs.Root), ConfigfsLock: configfs.NewLock(filepath.Join(lock.Dir(c.RunDir), configfs.LockName)),
 		Saver: oldtarget.Saver{
 			Runner: runner, BootFiles: oldtarget.BootFiles, LockFile: oldtarget.LockFile, ScratchDir: filepath.Join(lock.Dir(c.RunDir), "targetcli"),

@@ -1,7 +1,6 @@
 package lio
 
 import (
-	"cmp"
 	"errors"
 	"path"
 	"slices"
@@ -12,7 +11,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/distro"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
-	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // apply changes the target to match the spec. It removes outdated ACLs before it adds new
@@ -133,9 +131,10 @@ func (t tree) ensureBackstore(spec targetSpec, s state) error {
 	return t.Write(path.Join(spec.backstore, "attrib/emulate_tpu"), "1")
 }
 
+// configureBackstore gives the kernel the path of the open device. The attribute udev_path is only a label.
 func (t tree) configureBackstore(spec targetSpec) error {
 	for _, a := range []struct{ file, value string }{
-		{"control", "udev_path=" + spec.source},
+		{"control", "udev_path=" + spec.device.Path},
 		{"udev_path", spec.source},
 		{"wwn/vpd_unit_serial", spec.uuid},
 	} {
@@ -144,9 +143,6 @@ func (t tree) configureBackstore(spec targetSpec) error {
 		}
 	}
 	err := t.Write(path.Join(spec.backstore, "enable"), "1")
-	if err == nil {
-		err = t.removeIfWrongDevice(spec)
-	}
 	switch transient := zvol.RetryIfTransient(spec.source, err); {
 	case errors.Is(err, syscall.EBUSY):
 		return fault.New(fault.Precondition, "%s is in use on this host, for example by a mount or another target: release the device first (%w)", spec.source, err)
@@ -154,17 +150,6 @@ func (t tree) configureBackstore(spec targetSpec) error {
 		return transient
 	}
 	return err
-}
-
-// removeIfWrongDevice removes a new backstore that has opened another zvol, and then returns zvoldev.ErrStaleLink.
-// The kernel follows the link by itself, and udev can have changed it since Tarn's check. A LUN on such a backstore
-// would give the node another volume.
-func (t tree) removeIfWrongDevice(spec targetSpec) error {
-	info, err := t.Read(path.Join(spec.backstore, "info"))
-	if major, minor := deviceIn(info); err != nil || major == spec.device.Major && minor == spec.device.Minor {
-		return err
-	}
-	return cmp.Or(t.Rmdir(spec.backstore), zvoldev.ErrStaleLink)
 }
 
 func (t tree) ensureGroup(spec targetSpec, s state) error {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // contract lists the tests that run against both the fake and the real kernel.
@@ -442,14 +442,14 @@ func testLateDevice(t *testing.T, h *host) {
 	i := h.instance(t, "a")
 	v := grants(h.volume(t, 1), chapA)
 	enable := i.pathsFor(v.UUID).backstore + "/enable"
-	for _, errno := range []error{zvol.ErrRestartSys, syscall.ENOENT, syscall.ENXIO} {
+	for _, errno := range []error{zvoldev.ErrRestartSys, syscall.ENOENT, syscall.ENXIO} {
 		i.inject.FailAt("write", enable, 3, errno)
 		i.ensure(t, v)
 		i.remove(t, v)
 	}
 	usual := i.zvols.Wait
 	i.zvols.Wait = 10 * time.Millisecond
-	i.inject.FailAt("write", enable, 1<<30, zvol.ErrRestartSys)
+	i.inject.FailAt("write", enable, 1<<30, zvoldev.ErrRestartSys)
 	if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) {
 		t.Errorf("when it never ends: %v", err)
 	}

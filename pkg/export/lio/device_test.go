@@ -13,6 +13,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/fake/fakelio"
 )
 
@@ -95,10 +96,10 @@ func TestLostDeviceIsRecreated(t *testing.T) {
 		var remade []string
 		found, idle := false, true
 		i := h.instanceWith(t, "a", func(c *Config) {
-			c.Zvols.Wait, c.Zvols.RecreateAfter = 300*time.Millisecond, 20*time.Millisecond
+			c.Zvols.Wait, c.Zvols.SearchAfter, c.Zvols.RecreateAfter = 300*time.Millisecond, 10*time.Millisecond, 20*time.Millisecond
 			c.Zvols.UdevIdle = func() bool { return idle }
-			c.Zvols.Recreate = func(_ context.Context, path string) error {
-				remade = append(remade, path)
+			c.Zvols.Recreate = func(_ context.Context, dataset string) error {
+				remade = append(remade, zvoldev.Link(dataset))
 				return nil
 			}
 			c.Zvols.Open = func(path string) (zvol.Device, error) {
@@ -116,7 +117,7 @@ func TestLostDeviceIsRecreated(t *testing.T) {
 			t.Fatalf("recreated: %v", remade)
 		}
 		remade, idle = nil, false
-		if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) || !strings.Contains(err.Error(), "udev is busy") {
+		if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) {
 			t.Errorf("Ensure while udev is busy: %v", err)
 		}
 		if remade != nil {
@@ -127,45 +128,38 @@ func TestLostDeviceIsRecreated(t *testing.T) {
 		if !slices.Equal(remade, []string{v.Source}) {
 			t.Errorf("recreated: %v", remade)
 		}
-		// Now a node uses it, and only the link is lost.
+		// Now a node uses it, and a search misses it.
 		found, remade = false, nil
 		if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) || remade != nil {
-			t.Errorf("a device that is served, without its link: %v, recreated %v", err, remade)
+			t.Errorf("a device that is served: %v, recreated %v", err, remade)
 		}
 	})
 }
 
-// For a device without a link, udev is triggered at growing intervals while it is idle.
-func TestMissingLinkTriggersUdev(t *testing.T) {
+// A device without a link is searched for, and udev is then triggered if it is idle.
+func TestMissingLinkIsNotNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := fakeHost(t)
-		asked, needed, idle := 0, 2, true
+		repairs, idle := 0, false
 		i := h.instanceWith(t, "a", func(c *Config) {
-			c.Zvols.TriggerAfter = time.Millisecond
 			c.Zvols.UdevIdle = func() bool { return idle }
-			c.Zvols.TriggerUdev = func() error {
-				asked++
-				return errors.New("one of them")
-			}
-			c.Zvols.Open = func(path string) (zvol.Device, error) {
-				if asked < needed {
-					return zvol.Device{}, &os.PathError{Op: "stat", Path: path, Err: os.ErrNotExist}
+			c.Zvols.Open = func(string) (zvol.Device, error) { return zvol.Device{}, zvoldev.ErrNoHint }
+			c.Zvols.Search = func(_ context.Context, source string) (zvol.Device, error) {
+				d, err := h.device(source)
+				d.RepairLink = func() error {
+					repairs++
+					return errors.New("sysfs is read-only")
 				}
-				return h.device(path)
+				return d, err
 			}
 		})
-		v := grants(h.volume(t, 1), openA)
-		i.ensure(t, v)
-		if asked != 2 || !strings.Contains(i.log.String(), "one of them") {
-			t.Errorf("announced %d times; the log: %s", asked, i.log)
+		v, began := grants(h.volume(t, 1), openA), time.Now()
+		if i.ensure(t, v); repairs != 0 || time.Since(began) < zvoldev.LinkDelay {
+			t.Errorf("%d repairs while udev was busy, after %s", repairs, time.Since(began))
 		}
-		asked, needed, i.zvols.Wait = 0, 100, 300*time.Millisecond
-		if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) || asked < 2 || asked > 10 {
-			t.Errorf("announced %d times in 300 ms: %v", asked, err)
-		}
-		asked, idle = 0, false
-		if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) || asked != 0 {
-			t.Errorf("announced %d times while udev was busy: %v", asked, err)
+		idle, began = true, time.Now()
+		if i.ensure(t, v); repairs != 1 || time.Since(began) > 0 || !strings.Contains(i.log.String(), "sysfs is read-only") {
+			t.Errorf("%d repairs after %s; the log: %s", repairs, time.Since(began), i.log)
 		}
 	})
 }

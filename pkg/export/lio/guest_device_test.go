@@ -8,17 +8,17 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
+	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
 // C13: zvols are exported as soon as `zfs create` returns, usually before their link exists.
@@ -53,25 +53,9 @@ func TestGuestC13LinkIsHeldBack(t *testing.T) {
 	release := func() { sh(t, "udevadm", "control", "--start-exec-queue") }
 	defer release()
 	v := grants(h.volume(t, 1), chapA)
-	usual := i.zvols.Wait
-	i.zvols.Wait = 300 * time.Millisecond
-	if err := i.Ensure(t.Context(), v); !errors.Is(err, fault.Unavailable) {
-		t.Errorf("Ensure without a link: %v", err)
-	}
+	i.ensure(t, v)
 	if _, err := os.Lstat(v.Source); err == nil {
 		t.Error("something was made at the device's path")
-	}
-	i.zvols.Wait = usual
-	done := make(chan error, 1)
-	go func() { done <- i.Ensure(t.Context(), v) }()
-	select {
-	case err := <-done:
-		t.Fatalf("Ensure did not wait: %v", err)
-	case <-time.After(300 * time.Millisecond):
-	}
-	release()
-	if err := <-done; err != nil {
-		t.Errorf("Ensure when the link came: %v", err)
 	}
 	i.remove(t, v)
 }
@@ -79,7 +63,7 @@ func TestGuestC13LinkIsHeldBack(t *testing.T) {
 // C13: udev failed to create the link and does not retry.
 func TestGuestC13LinkIsNotMade(t *testing.T) {
 	h := guestHost(t)
-	i := h.instanceWith(t, "fresh", func(c *Config) { c.Zvols.TriggerUdev = zvol.TriggerUnlinkedZvols })
+	i := h.instance(t, "fresh")
 	const mask = "/run/udev/rules.d/60-zvol.rules"
 	reload := func() { sh(t, "udevadm", "control", "--reload") }
 	must(t, os.MkdirAll(filepath.Dir(mask), 0o755), os.Symlink("/dev/null", mask))
@@ -98,6 +82,7 @@ func TestGuestC13LinkIsNotMade(t *testing.T) {
 	}
 	unmask()
 	i.ensure(t, v)
+	i.wantLink(t, v)
 	i.remove(t, v)
 }
 
@@ -112,10 +97,11 @@ func TestGuestStaleLinkIsCorrected(t *testing.T) {
 	wrong, err := os.Readlink(other)
 	must(t, err)
 	must(t, os.Remove(v.Source), os.Symlink(wrong, v.Source))
-	if _, err := zvol.HostDevice(v.Source); !errors.Is(err, zvoldev.ErrStaleLink) {
+	if _, err := zvol.HostDevice(v.Source); !errors.Is(err, zvoldev.ErrNoHint) {
 		t.Fatalf("the link is not stale: %v", err)
 	}
 	i.ensure(t, v)
+	i.wantLink(t, v)
 	i.remove(t, v)
 }
 
@@ -124,6 +110,7 @@ func TestGuestHostDevice(t *testing.T) {
 	i := h.instance(t, "fresh")
 	path := h.zvol(t)
 	d := i.waitDevice(t, path)
+	sh(t, "udevadm", "settle", "--timeout=60")
 	var st unix.Stat_t
 	must(t, unix.Stat(path, &st))
 	if d.Major != unix.Major(st.Rdev) || d.Minor != unix.Minor(st.Rdev) || d.SizeBytes != zvolBytes {
@@ -133,15 +120,15 @@ func TestGuestHostDevice(t *testing.T) {
 	// A link that still names another zvol, as after a rename or a destroy.
 	target, err := os.Readlink(path)
 	must(t, err)
-	stale := zvol.Dir + guestPool + "/stale"
+	stale := zvoldev.Link(guestPool + "/stale")
 	must(t, os.Symlink(target, stale))
 	defer func() { _ = os.Remove(stale) }()
-	if d, err := zvol.HostDevice(stale); err == nil || !strings.Contains(err.Error(), "another zvol") || strings.Contains(err.Error(), zvolName(path)) {
+	if d, err := zvol.HostDevice(stale); !errors.Is(err, zvoldev.ErrNoHint) {
 		t.Errorf("a link to another zvol: %+v, %v", d, err)
 	}
 
 	// This block device is under /dev/zvol but is not a zvol.
-	foreign := zvol.Dir + guestPool + "/foreign"
+	foreign := zvoldev.Link(guestPool + "/foreign")
 	must(t, os.Symlink("/dev/vda", foreign))
 	defer func() { _ = os.Remove(foreign) }()
 	if _, err := os.Stat("/dev/vda"); err == nil {
@@ -153,7 +140,18 @@ func TestGuestHostDevice(t *testing.T) {
 	// A dataset name may contain a space.
 	blank := guestPool + "/with blank"
 	sh(t, "zfs", "create", "-s", "-V", fmt.Sprint(zvolBytes), blank)
-	i.waitDevice(t, zvol.Dir+guestPool+"/with+blank")
+	i.waitDevice(t, zvoldev.Link(blank))
+}
+
+// wantLink waits until udev has linked the volume's device. Ensure triggers udev only while that is idle.
+func (i *instance) wantLink(t *testing.T, v export.Volume) {
+	t.Helper()
+	device := i.waitDevice(t, v.Source).Path
+	testpoll.Until(t, "the repaired link", func() bool {
+		i.ensure(t, v)
+		linked, err := filepath.EvalSymlinks(v.Source)
+		return err == nil && linked == device
+	})
 }
 
 // waitDevice returns the device of a new zvol.
@@ -219,7 +217,6 @@ func TestGuestC50ReadyLoadsTheModules(t *testing.T) {
 	i.remove(t, v)
 }
 
-// The kernel follows the link after Tarn has checked it.
 func TestGuestALinkThatChangesAfterItsCheckExportsNoOtherZvol(t *testing.T) {
 	h := guestHost(t)
 	i := h.instance(t, "a")
@@ -230,19 +227,13 @@ func TestGuestALinkThatChangesAfterItsCheckExportsNoOtherZvol(t *testing.T) {
 	right, rightErr := filepath.EvalSymlinks(v.Source)
 	wrong, err := filepath.EvalSymlinks(other.Source)
 	must(t, rightErr, err)
-	opens := 0
 	i.zvols.Open = func(path string) (zvol.Device, error) {
-		if opens++; opens == 1 {
-			defer sh(t, "ln", "-sfr", wrong, v.Source)
-		} else {
-			sh(t, "ln", "-sfr", right, v.Source)
-		}
+		defer sh(t, "ln", "-sfr", wrong, v.Source)
 		return zvol.HostDevice(path)
 	}
-	i.ensure(t, v)
-	if opens < 2 {
-		t.Error("the wrong link caused no retry")
-	}
+	i.ensure(t, v) // it compares the backstore's device number
+	i.zvols.Open = zvol.HostDevice
+	sh(t, "ln", "-sfr", right, v.Source)
 	i.ensure(t, other)
 	i.remove(t, v)
 	i.remove(t, other)

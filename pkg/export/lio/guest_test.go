@@ -15,6 +15,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/export/configfs"
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
@@ -114,11 +115,11 @@ func newZvol(t *testing.T) string {
 	name := fmt.Sprintf("%s/v%d", guestPool, zvolCount)
 	zvolMu.Unlock()
 	sh(t, "zfs", "create", "-s", "-V", fmt.Sprint(zvolBytes), "-o", "volmode=dev", name)
-	return zvol.Dir + name
+	return zvoldev.Link(name)
 }
 
 // zvolName returns the dataset name for a zvol's device path.
-func zvolName(path string) string { return strings.TrimPrefix(path, zvol.Dir) }
+func zvolName(path string) string { return strings.TrimPrefix(path, zvoldev.Link("")) }
 
 // destroy destroys the zvol at a device path, which udev may still have open.
 func destroy(t *testing.T, path string) {

@@ -2,6 +2,7 @@ package lio
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net/netip"
 	"path"
@@ -84,7 +85,7 @@ func (f *fakeDevices) device(path string) (zvol.Device, error) {
 	defer f.mu.Unlock()
 	for _, d := range f.list {
 		if d.Path == path {
-			return zvol.Device{Major: d.Major, Minor: d.Minor, SizeBytes: d.SizeBytes}, nil
+			return zvol.Device{Path: path, Major: d.Major, Minor: d.Minor, SizeBytes: d.SizeBytes}, nil
 		}
 	}
 	return zvol.Device{}, fmt.Errorf("%s: no such device", path)
@@ -118,6 +119,9 @@ func (h *host) instanceWith(t *testing.T, name string, change func(*Config)) *in
 		Zvols: zvol.NewOpener(log),
 	}
 	c.Zvols.Open, c.Zvols.Wait = h.device, 20*time.Second
+	if h.fake != nil {
+		c.Zvols.Search = func(_ context.Context, source string) (zvol.Device, error) { return c.Zvols.Open(source) }
+	}
 	if change != nil {
 		change(&c)
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // maxOpenDevices limits the file descriptors that one call of OpenDevices uses.
@@ -40,7 +40,7 @@ func (e *Exporter) OpenDevices(ctx context.Context, dir string) map[string]io.Cl
 			continue
 		}
 		e.log.WithError(err).Debug("cannot open zvol in advance")
-		if errors.Is(err, zvol.ErrRestartSys) {
+		if errors.Is(err, zvoldev.ErrRestartSys) {
 			break // ZFS is busy, so each further open could also take a second and fail
 		}
 	}

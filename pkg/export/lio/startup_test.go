@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/fake/fakelio"
 )
 
@@ -37,7 +38,7 @@ func TestOpenDevices(t *testing.T) {
 	}{
 		{name: "all zvols", want: []string{"a", "b", "c"}},
 		{name: "locked zvol", errOfB: syscall.EACCES, want: []string{"a", "c"}},
-		{name: "busy module", errOfB: zvol.ErrRestartSys, want: []string{"a"}},
+		{name: "busy module", errOfB: zvoldev.ErrRestartSys, want: []string{"a"}},
 		{name: "canceled", cancelAtB: true, want: []string{"a", "b"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -90,7 +90,7 @@ func (c call) ensureDevices(v export.Volume, hasReader bool) (hasGrown bool, err
 		switch {
 		case isMapped && zvolNumber(before) != zvolNumber(table):
 			return fault.New(fault.Precondition, "the mapped device %s serves another device than %s: check whether two volumes have the same UUID", name, v.Source)
-		case !isMapped && c.cfg.IsClaimed(v.Source): // device-mapper would share the zvol with a logical volume
+		case !isMapped && c.cfg.IsClaimed(z.Path): // device-mapper would share the zvol with a logical volume
 			return fault.New(fault.Precondition, "%s is in use on this host, for example by a mount or another target: release the device first", v.Source)
 		}
 		d, err = c.ensureTable(name, table)

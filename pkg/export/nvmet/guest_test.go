@@ -20,7 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/export/configfs"
 	"github.com/tarn-csi/tarn/pkg/export/nvmet"
-	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
@@ -45,7 +45,7 @@ func guestHost(t *testing.T) *host {
 	})
 }
 
-func dataset(v export.Volume) string { return strings.TrimPrefix(v.Source, zvol.Dir) }
+func dataset(v export.Volume) string { return strings.TrimPrefix(v.Source, zvoldev.Link("")) }
 
 func TestGuestContract(t *testing.T) {
 	for name, test := range contract {

@@ -28,8 +28,8 @@ type Kernel struct {
 	FS       FS
 	Mapper   mapper.Mapper
 	Firewall Firewall
-	// LinkOf is zvol.LinkOf, and IsClaimed is blockdev.IsClaimed, except in tests.
-	LinkOf    func(number string) (string, error)
+	// SourceAt is zvol.SourceAt, and IsClaimed is blockdev.IsClaimed, except in tests.
+	SourceAt  func(ctx context.Context, number string) (string, error)
 	IsClaimed func(path string) bool
 }
 
@@ -48,7 +48,7 @@ type Firewall interface {
 
 // HostKernel returns this machine's kernel, for one driver instance.
 func HostKernel(naming volume.NQNScheme) Kernel {
-	return Kernel{configfs.NewHost(configfs.Root), mapper.Kernel{}, gate.New(tagOf(naming)), zvol.LinkOf, blockdev.IsClaimed}
+	return Kernel{configfs.NewHost(configfs.Root), mapper.Kernel{}, gate.New(tagOf(naming)), zvol.SourceAt, blockdev.IsClaimed}
 }
 
 // tagOf returns the prefix of an instance's mapped devices and nftables tables.

@@ -85,7 +85,7 @@ func (c call) status(uuid string, subsystems []subsystem, ports []port) (st expo
 	}
 	st = export.Status{UUID: uuid, Complete: exists && !d.IsSuspended && len(subsystems) > 0}
 	if number := zvolNumber(d.Table); number != "" {
-		if st.Source, err = c.cfg.LinkOf(number); err != nil { // a concurrent call can delete the volume
+		if st.Source, err = c.cfg.SourceAt(c.ctx, number); err != nil { // a concurrent call can delete the volume
 			c.cfg.Log.WithError(err).WithField("device", name).Debug("cannot find the zvol of a mapped device")
 		}
 	}

@@ -1,8 +1,9 @@
-// Package zvol opens the devices of zvols for the exporters of disks. It waits for udev, and repairs
-// missing or stale links. It runs no ZFS command itself.
+// Package zvol opens the devices of zvols for the exporters of disks. It waits for a new device, and restores
+// a lost one. It runs no ZFS command itself.
 package zvol
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,28 +22,24 @@ import (
 // defaultDeviceWait is the default timeout for a device to appear.
 const defaultDeviceWait = 30 * time.Second
 
-// defaultTriggerAfter is how long to wait for a device link before triggering udev. udev
-// normally creates a link in less time.
-const defaultTriggerAfter = time.Second
-
-// defaultRecreateAfter is how long to wait for a device link before recreating the device.
-// udev needs far less time to create a link, even on a busy host.
+// defaultRecreateAfter is how long to wait for a device before recreating it. ZFS needs far less time
+// to create a device, even on a busy host.
 const defaultRecreateAfter = 10 * time.Second
 
 // Opener waits for devices. The exporters of a process share one. Change its fields only before its first use.
 type Opener struct {
-	// Open opens a block device.
-	Open func(path string) (Device, error)
+	// Open is HostDevice, except in tests.
+	Open func(source string) (Device, error)
+	// Search is an optional function that finds a device if Open has no hint. SearchAfter is the delay before
+	// the first search for a device that is not exported.
+	Search      func(ctx context.Context, source string) (Device, error)
+	SearchAfter time.Duration
 	// Wait is the timeout for a device to appear.
 	Wait time.Duration
 	// Recreate is an optional function that recreates a missing device. It is called at most
 	// once in each wait, after RecreateAfter.
-	Recreate      func(ctx context.Context, path string) error
+	Recreate      func(ctx context.Context, dataset string) error
 	RecreateAfter time.Duration
-	// TriggerUdev is an optional function that makes udev create missing device links.
-	// TriggerAfter is the delay before the first call.
-	TriggerUdev  func() error
-	TriggerAfter time.Duration
 	// CheckVolmode is an optional function that returns an error if ZFS is about to replace a device.
 	CheckVolmode func(ctx context.Context, device zvoldev.Info) error
 	// UdevIdle reports whether udev's queue is empty.
@@ -55,12 +52,12 @@ type Opener struct {
 // NewOpener returns an Opener for this host.
 func NewOpener(log logrus.FieldLogger) *Opener {
 	return &Opener{
-		Open: HostDevice, Wait: defaultDeviceWait, RecreateAfter: defaultRecreateAfter, TriggerAfter: defaultTriggerAfter,
+		Open: HostDevice, Search: searchHost, SearchAfter: zvoldev.LinkDelay, Wait: defaultDeviceWait, RecreateAfter: defaultRecreateAfter,
 		UdevIdle: isHostUdevIdle, log: log, firstOpen: semaphore.NewWeighted(1),
 	}
 }
 
-// These intervals are used to poll for the device link of a zvol. The link appears some time
+// These intervals are used to poll for the device of a zvol, which can appear some time
 // after `zfs create` has returned.
 const (
 	firstPoll = time.Millisecond
@@ -80,14 +77,8 @@ func poll(ctx context.Context, try func() error) error {
 	return err
 }
 
-// ErrRestartSys is the kernel-internal errno ERESTARTSYS. zvol_open returns it if another
-// command holds the pool namespace lock for a second (zvol_open_timeout_ms in
-// module/os/linux/zfs/zvol_os.c). The kernel's targets pass it on to user space.
-const ErrRestartSys = syscall.Errno(512)
-
 // transientOpenError means that the target could not open a device that existed a moment ago. One
-// cause is a concurrent zfs command. Another cause is udev, which briefly removes the device
-// link when a new zvol has the name of a recently destroyed zvol.
+// cause is a concurrent zfs command. Another cause is that ZFS has begun to remove the device.
 type transientOpenError struct{ error }
 
 func (e *transientOpenError) Unwrap() error { return e.error }
@@ -95,7 +86,7 @@ func (e *transientOpenError) Unwrap() error { return e.error }
 // RetryIfTransient takes the error with which the kernel failed to open a device. If that can be
 // transient, it returns an error that makes With retry. Otherwise it returns nil.
 func RetryIfTransient(path string, err error) error {
-	for _, cause := range []error{ErrRestartSys, syscall.ENOENT, syscall.ENXIO, syscall.ENODEV, zvoldev.ErrStaleLink} {
+	for _, cause := range []error{zvoldev.ErrRestartSys, syscall.ENOENT, syscall.ENXIO, syscall.ENODEV} {
 		if errors.Is(err, cause) {
 			return &transientOpenError{fault.New(fault.Unavailable, "cannot open %s, retry later: %w", path, err)}
 		}
@@ -123,7 +114,7 @@ const MaxSerialWait = 5 * time.Second
 // The first open of a zvol takes a ZFS lock that all pools share. In OpenZFS 2.1, concurrent
 // opens spin until that lock is free, which slows down the open that holds the lock (zvol_open
 // in zvol_os.c).
-func (o *Opener) OpenSerially(ctx context.Context, path string, served bool) (Device, error) {
+func (o *Opener) OpenSerially(ctx context.Context, source string, served bool) (Device, error) {
 	if !served {
 		waiting, cancel := context.WithTimeout(ctx, MaxSerialWait)
 		defer cancel()
@@ -131,41 +122,32 @@ func (o *Opener) OpenSerially(ctx context.Context, path string, served bool) (De
 			defer o.firstOpen.Release(1)
 		}
 	}
-	return o.Open(path)
+	return o.Open(source)
 }
 
-// With waits for a block device of the given size to appear at the given path. It then
+// With waits until the zvol that an export's source names has a device of the given size. It then
 // passes the device to the `use` callback, and retries if the callback returns the error of
 // RetryIfTransient. The `served` callback must report whether the target has the device open.
 //
-// With never creates files in /dev itself. See newDeviceRecovery for how a missing
+// With never creates files in /dev itself. See deviceWait.recreate for how a missing
 // device is restored.
-func (o *Opener) With(ctx context.Context, path string, sizeBytes int64, served func() (bool, error), use func(Device) error) error {
+func (o *Opener) With(ctx context.Context, source string, sizeBytes int64, served func() (bool, error), use func(Device) error) error {
 	wasServed, err := served()
 	if err != nil {
 		return err
 	}
 	waiting, cancel := context.WithTimeout(ctx, o.Wait)
 	defer cancel()
-	began := time.Now()
-	var result, recreateErr error
-	recoverDevice := o.newDeviceRecovery(path, func() bool {
-		is, err := served()
-		return is || err != nil
-	})
-	relinkAfter := o.TriggerAfter
+	w := deviceWait{Opener: o, source: source, began: time.Now(), wasServed: wasServed, served: served}
+	if !wasServed {
+		w.pace = zvoldev.PaceAfter(o.SearchAfter)
+	}
+	var result error
 	err = poll(waiting, func() error {
-		d, err := o.OpenSerially(waiting, path, wasServed)
-		if since := time.Since(began); errors.Is(err, zvoldev.ErrStaleLink) && since > relinkAfter && o.UdevIdle() {
-			relinkAfter = 2 * since
-			recreateErr = errors.Join(recreateErr, relink(waiting, path))
-		}
-		if errors.Is(err, fs.ErrNotExist) {
-			recreateErr = errors.Join(recreateErr, recoverDevice(waiting, time.Since(began)))
-		}
+		d, err := w.open(waiting)
 		defer d.Close() //nolint:errcheck // it was only read
 		if err == nil && d.SizeBytes != sizeBytes {
-			err = fmt.Errorf("device %s has %d bytes, but %d bytes are expected", path, d.SizeBytes, sizeBytes)
+			err = fmt.Errorf("device %s has %d bytes, but %d bytes are expected", source, d.SizeBytes, sizeBytes)
 		}
 		if err == nil && !wasServed && d.Zvol.AllowsPartitions { // Tarn's zvols have volmode=dev
 			err = o.RetryIfOutdated(ctx, d)
@@ -177,6 +159,7 @@ func (o *Opener) With(ctx context.Context, path string, sizeBytes int64, served 
 		if result = use(d); errors.As(result, &late) {
 			return result
 		}
+		o.repairLink(d)
 		return nil
 	})
 	switch {
@@ -185,47 +168,72 @@ func (o *Opener) With(ctx context.Context, path string, sizeBytes int64, served 
 	case errors.Is(ctx.Err(), context.Canceled):
 		return fmt.Errorf("wait for the device: %w", ctx.Err())
 	}
-	if recreateErr != nil {
-		err = fmt.Errorf("%w; cannot recreate the device: %v", err, recreateErr)
-	}
-	remedy := zvoldev.Remedy(err)
-	if !o.UdevIdle() {
-		remedy = "udev is busy with other devices, see `tarn check`"
+	if w.recreateErr != nil {
+		err = fmt.Errorf("%w; cannot recreate the device: %v", err, w.recreateErr)
 	}
 	return fault.New(fault.Unavailable, "the volume's device did not appear within %s: %w: %s, then retry",
-		time.Since(began).Round(time.Millisecond), err, remedy)
+		time.Since(w.began).Round(time.Millisecond), err, zvoldev.Remedy(err))
 }
 
-// newDeviceRecovery returns a function that tries to restore a missing device link. Call the
-// function repeatedly while waiting for the link. It does nothing while udev is busy.
-//
-// At first, the function triggers udev at growing intervals, in case udev failed to create
-// the link (see TriggerUnlinkedZvols).
-//
-// If the link is still missing later, the function recreates the device once, in case ZFS
-// removed the device by mistake. That can happen when a new zvol reuses the name of a
-// destroyed or renamed zvol, because ZFS removes old devices asynchronously and by name
-// (zvol_remove_minors in module/zfs/zvol.c). An exported device is never recreated, because
-// the node would lose its disk.
-func (o *Opener) newDeviceRecovery(path string, served func() bool) func(ctx context.Context, since time.Duration) error {
-	triggerAfter, recreated := o.TriggerAfter, o.Recreate == nil
-	return func(ctx context.Context, since time.Duration) error {
-		log := o.log.WithField("device", path)
-		if o.TriggerUdev != nil && since > triggerAfter && o.UdevIdle() {
-			triggerAfter = 2 * since
-			log.Info("zvol link missing, triggering udev")
-			if err := o.TriggerUdev(); err != nil {
-				log.WithError(err).Warn("cannot trigger udev")
-			}
+// repairLink waits for a later call while udev is busy, because the link may be on its way.
+func (o *Opener) repairLink(d Device) {
+	if d.RepairLink == nil || !o.UdevIdle() {
+		return
+	}
+	if err := d.RepairLink(); err != nil {
+		o.log.WithError(err).WithField("dataset", d.Zvol.Dataset).Warn("cannot repair the link of a zvol")
+	}
+}
+
+// deviceWait is the state of one call of With.
+type deviceWait struct {
+	*Opener
+	source    string
+	began     time.Time
+	wasServed bool
+	served    func() (bool, error)
+	pace      zvoldev.Pace
+	// searchErr is the result of the last search, which says more than a missing hint.
+	searchErr   error
+	isRecreated bool
+	recreateErr error
+}
+
+func (w *deviceWait) open(ctx context.Context) (Device, error) {
+	d, err := w.OpenSerially(ctx, w.source, w.wasServed)
+	if err == nil || w.Search == nil {
+		return d, err
+	}
+	w.pace.Do(func() {
+		if d, w.searchErr = w.Search(ctx, w.source); errors.Is(w.searchErr, fs.ErrNotExist) {
+			w.recreate(ctx)
 		}
-		if !recreated && since > o.RecreateAfter && o.UdevIdle() && !served() {
-			recreated = true
-			log.Warn("zvol link is still missing; trying to recreate the device")
-			if err := o.Recreate(ctx, path); err != nil {
-				log.WithError(err).Warn("cannot recreate the device")
-				return err
-			}
-		}
-		return nil
+		err = w.searchErr
+	})
+	if err == nil {
+		return d, nil
+	}
+	return Device{}, cmp.Or(w.searchErr, err)
+}
+
+// recreate recreates the device once, in case ZFS has removed it by mistake. That can happen when a new zvol reuses
+// the name of a destroyed or renamed zvol, because ZFS removes old devices asynchronously and by name
+// (zvol_remove_minors in module/zfs/zvol.c).
+//
+// Call it only after a search has found no device. Since OpenZFS 2.2.7, recreating an open device would fail its I/O,
+// and block the pool's only zvol worker. A busy udev suggests that the worker is still creating devices.
+func (w *deviceWait) recreate(ctx context.Context) {
+	if w.Recreate == nil || w.isRecreated || time.Since(w.began) <= w.RecreateAfter || !w.UdevIdle() {
+		return
+	}
+	if isServed, err := w.served(); isServed || err != nil {
+		return
+	}
+	w.isRecreated = true
+	dataset, _ := zvoldev.DatasetOf(w.source)
+	log := w.log.WithField("dataset", dataset)
+	log.Warn("zvol has no device; trying to recreate it")
+	if w.recreateErr = w.Recreate(ctx, dataset); w.recreateErr != nil {
+		log.WithError(w.recreateErr).Warn("cannot recreate the device")
 	}
 }

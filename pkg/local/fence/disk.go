@@ -12,9 +12,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/blockdev"
-	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 const sysBlock = "/sys/class/block"
@@ -29,32 +28,16 @@ func Protect(device string, isReadOnly bool) error {
 	})
 }
 
-// addZvol identifies the zvol by the name that its driver reports, because udev's link can be missing or stale.
 func (s *survey) addZvol() error {
-	link := zfs.DevicePath(s.Dataset)
-	candidates, err := filepath.Glob("/sys/block/zd*")
+	d, err := zvoldev.Open(context.Background(), s.Dataset)
+	if errors.Is(err, zvoldev.ErrNoDevice) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
-	if likely, err := os.Readlink(link); err == nil {
-		candidates = slices.Insert(candidates, 0, likely)
-	}
-	for _, candidate := range candidates {
-		name := filepath.Base(candidate)
-		number, err := numberOf(name)
-		var found string
-		if err == nil {
-			found, err = zvol.LinkOf(number)
-		}
-		switch {
-		case found == link:
-			s.zvol = "/dev/" + name
-			return s.addDevice(name)
-		case err != nil && !isGone(err) && !errors.Is(err, unix.EACCES): // a zvol without its key cannot be open
-			return err
-		}
-	}
-	return nil
+	s.zvol = d.Path
+	return errors.Join(s.addDevice(filepath.Base(d.Path)), d.Close())
 }
 
 func numberOf(name string) (string, error) {

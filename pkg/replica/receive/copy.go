@@ -67,10 +67,10 @@ type Keys interface {
 	TryKeys(ctx context.Context, root string, k record.Key, try func(context.Context, string, []byte) error) error
 }
 
-// Devices is the part of blockdev.Host that a copy needs.
+// Devices is the part of blockdev.Zvols that a copy needs.
 type Devices interface {
-	ReleaseDevice(ctx context.Context, device string) error
-	Users(device string) ([]string, error)
+	ReleaseDevice(ctx context.Context, dataset string) error
+	Users(dataset string) ([]string, error)
 }
 
 // Copy is the parent dataset of a standby. Only calls of Round.Receive for different volumes may overlap.

@@ -128,8 +128,8 @@ func (c Copy) destroy(ctx context.Context, e *manifest.Entry) error {
 		err = c.destroyBusy(ctx, name, e.Name)
 	}
 	if err != nil && e.Type() == zfs.Volume {
-		for _, link := range []string{name, e.Name} {
-			if users, unknown := c.Devices.Users(zfs.DevicePath(link)); unknown == nil && len(users) > 0 {
+		for _, dataset := range []string{name, e.Name} {
+			if users, unknown := c.Devices.Users(dataset); unknown == nil && len(users) > 0 {
 				return fmt.Errorf("%s uses the disk: stop that use", strings.Join(users, ", "))
 			}
 		}
@@ -138,12 +138,12 @@ func (c Copy) destroy(ctx context.Context, e *manifest.Entry) error {
 }
 
 // destroyBusy deactivates the logical volumes that the host has found in a zvol, and waits for udev. The
-// device's link can still have the dataset's former name.
+// device can still have the dataset's former name.
 func (c Copy) destroyBusy(ctx context.Context, name, former string) (err error) {
 	wait, cancel := context.WithTimeout(ctx, busyTimeout)
 	defer cancel()
 	for range zfs.BusyBackoff.Attempts(wait) {
-		if err := errors.Join(c.Devices.ReleaseDevice(ctx, zfs.DevicePath(former)), c.Devices.ReleaseDevice(ctx, zfs.DevicePath(name))); err != nil {
+		if err := errors.Join(c.Devices.ReleaseDevice(ctx, former), c.Devices.ReleaseDevice(ctx, name)); err != nil {
 			return err
 		}
 		if err = c.ZFS.Destroy(ctx, name); !errors.Is(err, zfs.ErrBusy) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/takeover"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
@@ -142,7 +142,7 @@ func TestFinishKeepsATargetThatServesAnotherDisk(t *testing.T) {
 	h.makeZvol(oldParent + "/next")
 	h.serve(oldParent + "/next")
 	h.wantNotes(h.do(takeover.Finish), "so it stays")
-	if disks, _ := h.Configfs.Try(oldTarget, oldNode, "", ""); disks["lun_0"].Device != zfs.DevicePath(oldParent+"/next") {
+	if disks, _ := h.Configfs.Try(oldTarget, oldNode, "", ""); disks["lun_0"].Device != zvoldev.Link(oldParent+"/next") {
 		t.Errorf("the node has %+v", disks)
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/takeover/oldtarget"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
@@ -66,7 +67,7 @@ func newHost(t *testing.T, protocol string, own ...string) *host {
 	h.must(h.Pool.Make(oldParent))
 	if protocol == volume.ISCSI {
 		h.makeZvol(oldDataset)
-		h.Disk(zfs.DevicePath(oldDataset)).Format("ext4")
+		h.Disk(zvoldev.Link(oldDataset)).Format("ext4")
 		h.makeTarget(oldDataset)
 	} else {
 		h.must(h.Pool.Make(oldDataset))
@@ -132,20 +133,20 @@ func (h *host) serve(dataset string) {
 	h.must(h.kernel().Attach(oldtarget.Disk{
 		Backstore: "target/core/iblock_0/pvc", LUN: oldGroup + "/lun/lun_0", Serial: "old",
 		Mappings: map[string]string{oldGroup + "/acls/" + oldNode + "/lun_0": "0"},
-	}, zfs.DevicePath(dataset)))
+	}, zvoldev.Link(dataset), zvoldev.Link(dataset)))
 }
 
 // emptyTarget takes the claim's zvol out of its target.
 func (h *host) emptyTarget() {
-	disk, err := h.kernel().Find(zfs.DevicePath(oldDataset))
+	disk, err := h.kernel().Find(zvoldev.Link(oldDataset))
 	h.must(err)
-	h.must(h.kernel().Detach(*disk, zfs.DevicePath(oldDataset)))
+	h.must(h.kernel().Detach(*disk, zvoldev.Link(oldDataset)))
 }
 
 func (h *host) write(dataset, data string) {
 	h.must(h.Pool.Write(dataset, rig.MiB))
 	if h.protocol == volume.ISCSI {
-		h.Disk(zfs.DevicePath(dataset)).Write([]byte(data))
+		h.Disk(zvoldev.Link(dataset)).Write([]byte(data))
 		return
 	}
 	h.must(os.WriteFile(filepath.Join(h.Pool.Content(dataset), "data"), []byte(data), 0o600))
@@ -153,7 +154,7 @@ func (h *host) write(dataset, data string) {
 
 func (h *host) read(dataset string) string {
 	if h.protocol == volume.ISCSI {
-		return string(h.Disk(zfs.DevicePath(dataset)).Data())
+		return string(h.Disk(zvoldev.Link(dataset)).Data())
 	}
 	data, err := os.ReadFile(filepath.Join(h.Pool.Content(dataset), "data"))
 	h.must(err)
@@ -204,7 +205,9 @@ func (h *host) resolve(_ context.Context, name string) ([]netip.Addr, error) {
 // mover returns a new Mover, as the daemon does for each step.
 func (h *host) mover() *mover.Mover {
 	zvols := zvol.NewOpener(storage.Quiet())
-	zvols.Open = func(string) (zvol.Device, error) { return zvol.Device{SizeBytes: h.Pool.VolumeBytes(oldDataset)}, nil }
+	zvols.Open = func(source string) (zvol.Device, error) {
+		return zvol.Device{Path: source, SizeBytes: h.Pool.VolumeBytes(oldDataset)}, nil
+	}
 	return &mover.Mover{
 		Parents: h.parents, HostNames: h.names, Resolve: h.resolve,
 		Addresses: func() ([]netip.Addr, error) {

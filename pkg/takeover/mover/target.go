@@ -14,7 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/takeover/oldtarget"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // sectorBytes is the size of the sectors that Tarn's disks have.
@@ -29,12 +29,12 @@ func (c *call) oldDisk(ctx context.Context) (*oldtarget.Disk, error) {
 	if c.journal != nil && c.journal.Disk != nil {
 		return c.journal.Disk, nil
 	}
-	return c.kernel(ctx).Find(zfs.DevicePath(c.dataset.Name))
+	return c.kernel(ctx).Find(zvoldev.Link(c.dataset.Name))
 }
 
 func (c *call) checkOldTarget(ctx context.Context) error {
 	disk, findErr := c.oldDisk(ctx)
-	users, err := c.DeviceUsers(zfs.DevicePath(c.dataset.Name))
+	users, err := c.DeviceUsers(c.dataset.Name)
 	users = slices.DeleteFunc(users, func(user string) bool { return disk != nil && strings.HasSuffix(user, " "+path.Base(disk.Backstore)) })
 	switch {
 	case findErr != nil || err != nil:
@@ -77,17 +77,17 @@ func (c *call) detachTarget(ctx context.Context) (err error) {
 	if err := c.remember(ctx); err != nil {
 		return err
 	}
-	return c.changeTarget(ctx, func(k oldtarget.Kernel) error { return k.Detach(*c.journal.Disk, zfs.DevicePath(c.dataset.Name)) })
+	return c.changeTarget(ctx, func(k oldtarget.Kernel) error { return k.Detach(*c.journal.Disk, zvoldev.Link(c.dataset.Name)) })
 }
 
 func (c *call) attachTarget(ctx context.Context) error {
-	device := zfs.DevicePath(c.dataset.Name)
+	device := zvoldev.Link(c.dataset.Name)
 	isServed := func() (bool, error) { return c.kernel(ctx).Serves(device) }
 	return c.Zvols.With(ctx, device, c.dataset.Bytes("volsize"), isServed, func(d zvol.Device) error {
 		if err := c.Zvols.RetryIfOutdated(ctx, d); err != nil { // the zvol has just got its old volmode back
 			return err
 		}
-		return c.changeTarget(ctx, func(k oldtarget.Kernel) error { return k.Attach(*c.journal.Disk, device) })
+		return c.changeTarget(ctx, func(k oldtarget.Kernel) error { return k.Attach(*c.journal.Disk, device, d.Path) })
 	})
 }
 

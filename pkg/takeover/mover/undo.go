@@ -19,12 +19,13 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // checkUndo collects all that would stop Return.
 func (c *call) checkUndo(ctx context.Context) error {
 	if c.isOriginal() && c.journal.Disk != nil {
-		c.addObstacles(c.kernel(ctx).CheckAttachable(*c.journal.Disk, zfs.DevicePath(c.journal.From)))
+		c.addObstacles(c.kernel(ctx).CheckAttachable(*c.journal.Disk, zvoldev.Link(c.journal.From)))
 	}
 	if c.pool == nil {
 		return nil

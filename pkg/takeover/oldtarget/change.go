@@ -68,8 +68,9 @@ func (k Kernel) CheckAttachable(d Disk, device string) error {
 	return cmp.Or(err, k.checkOnlyServes(d, backstore))
 }
 
-// Attach is the reverse of Detach. The device must exist.
-func (k Kernel) Attach(d Disk, device string) error {
+// Attach is the reverse of Detach. The kernel opens node, which the caller must keep open. device is only the label
+// under which targetcli knows the disk.
+func (k Kernel) Attach(d Disk, device, node string) error {
 	backstore, err := k.backstoreOf(device)
 	if err := cmp.Or(err, k.CheckAttachable(d, device)); err != nil {
 		return err
@@ -80,7 +81,7 @@ func (k Kernel) Attach(d Disk, device string) error {
 	if d.Backstore = backstore; err != nil {
 		return err
 	}
-	if err := k.createBackstore(d, device); err != nil {
+	if err := k.createBackstore(d, device, node); err != nil {
 		return err
 	}
 	if err := k.link(d.LUN, d.Backstore); err != nil {
@@ -118,7 +119,7 @@ func (k Kernel) freePlace(place string) (string, error) {
 	return place, err
 }
 
-func (k Kernel) createBackstore(d Disk, device string) error {
+func (k Kernel) createBackstore(d Disk, device, node string) error {
 	if err := cmp.Or(k.MkdirShared(path.Dir(d.Backstore)), k.MkdirShared(d.Backstore)); err != nil {
 		return err
 	}
@@ -127,7 +128,7 @@ func (k Kernel) createBackstore(d Disk, device string) error {
 	if err := errors.Join(sourceErr, err); err != nil || source != device && (source != "" || enabled == "1") {
 		return cmp.Or(err, fault.New(fault.Precondition, "the old backstore %s now has another device", path.Base(d.Backstore)))
 	}
-	for _, s := range [][2]string{{"control", "udev_path=" + device}, {"udev_path", device}, {"wwn/vpd_unit_serial", d.Serial}, {"enable", "1"}} {
+	for _, s := range [][2]string{{"control", "udev_path=" + node}, {"udev_path", device}, {"wwn/vpd_unit_serial", d.Serial}, {"enable", "1"}} {
 		if enabled == "1" || s[1] == "" {
 			continue
 		}

@@ -37,7 +37,7 @@ func serve(t *testing.T) (*fakelio.FS, *fakelio.Injector, Kernel, Disk) {
 		must(t, k.MkdirShared(dir))
 	}
 	must(t, k.Write(group+"/attrib/authentication", "0"), k.Write(group+"/enable", "1"),
-		k.Attach(Disk{Backstore: coreDir + "/iblock_0/a", LUN: group + "/lun/lun_0", Serial: "old", Mappings: map[string]string{group + "/acls/" + initiator + "/lun_0": "1"}}, device))
+		k.Attach(Disk{Backstore: coreDir + "/iblock_0/a", LUN: group + "/lun/lun_0", Serial: "old", Mappings: map[string]string{group + "/acls/" + initiator + "/lun_0": "1"}}, device, device))
 	d, err := k.Find(device)
 	must(t, err)
 	return fake, faults, k, *d
@@ -47,12 +47,12 @@ func TestAttachAfterAnyInterruption(t *testing.T) {
 	for n, isDone := 0, false; !isDone; n++ {
 		fake, faults, k, d := serve(t)
 		faults.CutAfter(n)
-		isDone = k.Detach(d, device) == nil && k.Attach(d, device) == nil
+		isDone = k.Detach(d, device) == nil && k.Attach(d, device, device) == nil
 		if disks, _ := fake.Try(target, initiator, "", ""); len(disks) > 0 && !disks["lun_0"].ReadOnly {
 			t.Fatalf("after %d operations, the reader can write", n)
 		}
 		faults.Heal()
-		must(t, k.Attach(d, device))
+		must(t, k.Attach(d, device, device))
 		if disks, _ := fake.Try(target, initiator, "", ""); disks["lun_0"] != (fakelio.Disk{Device: device, Serial: "old", ReadOnly: true}) {
 			t.Fatalf("after %d operations: %+v", n, disks)
 		}
@@ -69,7 +69,7 @@ func TestATargetInUseStays(t *testing.T) {
 
 func TestAReusedTargetStays(t *testing.T) {
 	fake, _, k, d := serve(t)
-	must(t, k.Detach(d, device), k.Attach(d, neighbour))
+	must(t, k.Detach(d, device), k.Attach(d, neighbour, neighbour))
 	if k.CheckAttachable(d, device) == nil || k.RemoveTarget(d) == nil {
 		t.Error("the target of another disk was accepted")
 	}
@@ -80,7 +80,7 @@ func TestAReusedTargetStays(t *testing.T) {
 
 func TestABackstoreSharesNoDirectory(t *testing.T) {
 	_, _, k, d := serve(t)
-	must(t, k.Detach(d, device), k.createBackstore(Disk{Backstore: coreDir + "/iblock_0/b"}, neighbour), k.Attach(d, device))
+	must(t, k.Detach(d, device), k.createBackstore(Disk{Backstore: coreDir + "/iblock_0/b"}, neighbour, neighbour), k.Attach(d, device, device))
 	if got, err := k.backstoreOf(device); got != coreDir+"/iblock_1/a" {
 		t.Errorf("the backstore is %s (%v)", got, err)
 	}

@@ -1,31 +1,38 @@
-// Package zvoldev asks the kernel about the open device of a zvol.
+// Package zvoldev finds and opens the device of a zvol. All of Tarn uses it for that, which test/layout enforces.
 //
-// A link in /dev/zvol does not prove which zvol it opens. ZFS gives the number of a removed device to the next new one
-// at once, and udev updates the links later.
+// udev's link in /dev/zvol is only a hint. It can be late or lost, and it can point to another zvol, because ZFS gives
+// the number of a removed device to the next new one at once. So this package reads the name from each open device.
 package zvoldev
 
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"strings"
+	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
 
-// ErrStaleLink means that udev has not updated a link yet.
-var ErrStaleLink = errors.New("the link still points to another zvol")
-
 // ErrOutdated means that ZFS is about to replace the device of a zvol.
 var ErrOutdated = errors.New("ZFS has not applied the zvol's volmode yet")
 
+// ErrRestartSys is the kernel-internal errno ERESTARTSYS. zvol_open returns it if another
+// command holds the pool namespace lock for a second (zvol_open_timeout_ms in
+// module/os/linux/zfs/zvol_os.c). The kernel's targets pass it on to user space.
+const ErrRestartSys = syscall.Errno(512)
+
 // Remedy returns advice for an administrator after the wait for a device has ended with err.
 func Remedy(err error) string {
-	if errors.Is(err, ErrOutdated) {
+	switch {
+	case errors.Is(err, ErrOutdated):
 		return "set the same volmode again with `zfs set`, and stop the users of any zvol in this pool that has I/O errors"
+	case errors.Is(err, ErrRestartSys):
+		return "wait until the running zfs and zpool commands have ended"
 	}
-	return "check that udev is running"
+	return "check `zfs get volmode,keystatus` and `zpool status`"
 }
 
 // blkZNAME is the ioctl that returns the dataset name of a zvol. OpenZFS defines it as
@@ -50,17 +57,51 @@ type Info struct {
 	AllowsPartitions bool
 }
 
-// Inspect describes the device that fd refers to.
-func Inspect(fd int) (Info, error) {
-	name, err := Name(fd)
+// Device is the open device of a zvol. Until it is closed, its path and its number refer to no other zvol.
+type Device struct {
+	Info
+	// Path is the kernel's own node, such as /dev/zd16.
+	Path         string
+	Major, Minor uint32
+	SizeBytes    int64
+
+	file *os.File
+}
+
+// Close closes the device.
+func (d *Device) Close() error { return d.file.Close() }
+
+// Reopen returns another descriptor of the device, with the flags of open(2).
+func (d *Device) Reopen(flag int) (*os.File, error) { return os.OpenFile(d.Path, flag, 0) }
+
+// openNode opens a device such as zd16 for reading, which a read-only zvol permits too.
+func openNode(node string) (_ *Device, err error) {
+	d := &Device{Path: "/dev/" + node}
+	fd, err := unix.Open(d.Path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return Info{}, err
+		return nil, &fs.PathError{Op: "open", Path: d.Path, Err: err}
+	}
+	d.file = os.NewFile(uintptr(fd), d.Path)
+	if err := d.inspect(fd); err != nil {
+		return nil, errors.Join(fmt.Errorf("cannot inspect %s: %w", d.Path, err), d.Close())
+	}
+	return d, nil
+}
+
+func (d *Device) inspect(fd int) (err error) {
+	if d.Dataset, err = Name(fd); err != nil {
+		return err
 	}
 	var stat unix.Stat_t
 	if err := unix.Fstat(fd, &stat); err != nil {
-		return Info{}, err
+		return err
+	}
+	d.Major, d.Minor = unix.Major(stat.Rdev), unix.Minor(stat.Rdev)
+	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.BLKGETSIZE64, uintptr(unsafe.Pointer(&d.SizeBytes))); errno != 0 {
+		return errno
 	}
 	// With volmode=dev, a device has only one minor number (zvol_alloc in zvol_os.c).
-	minors, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/range", unix.Major(stat.Rdev), unix.Minor(stat.Rdev)))
-	return Info{Dataset: name, AllowsPartitions: strings.TrimSpace(string(minors)) != "1"}, err
+	minors, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/range", d.Major, d.Minor))
+	d.AllowsPartitions = strings.TrimSpace(string(minors)) != "1"
+	return err
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
 
@@ -63,7 +64,7 @@ func (z *ZFS) checkFaults(ctx context.Context) error {
 
 // Read returns the text of a volume.
 func (z *ZFS) Read(dataset string) string {
-	if disk := z.host.Disk(zfs.DevicePath(dataset)); disk != nil {
+	if disk := z.host.Disk(zvoldev.Link(dataset)); disk != nil {
 		return string(disk.Data())
 	}
 	content, _ := os.ReadFile(filepath.Join(z.Content(dataset), "data")) // an empty volume has no file
@@ -213,6 +214,6 @@ func (z *ZFS) OpenDevice(ctx context.Context, zvol string, flag int) (*os.File, 
 		z.Extra++
 		z.SyncOfDevice, _ = d.Value("sync")
 	})
-	z.host.Disk(zfs.DevicePath(zvol)).BackBy(file)
+	z.host.Disk(zvoldev.Link(zvol)).BackBy(file)
 	return os.OpenFile(file, flag&^syscall.O_DIRECT, 0) // the content of a fake disk has any length
 }

@@ -3,6 +3,7 @@
 package fakenvmet
 
 import (
+	"context"
 	"fmt"
 	"io/fs"
 	"net/netip"
@@ -49,7 +50,7 @@ func (k *Kernel) Reboot() {
 
 // Interfaces returns the exporter's view.
 func (k *Kernel) Interfaces() nvmet.Kernel {
-	return nvmet.Kernel{FS: tree{k}, Mapper: devices{k}, Firewall: firewall{k}, LinkOf: k.linkOf, IsClaimed: func(string) bool { return false }}
+	return nvmet.Kernel{FS: tree{k}, Mapper: devices{k}, Firewall: firewall{k}, SourceAt: k.sourceAt, IsClaimed: func(string) bool { return false }}
 }
 
 const zvolMajor = 230
@@ -64,7 +65,7 @@ func (k *Kernel) Zvol(link string, sizeBytes int64) zvol.Device {
 	return zvol.Device{Major: zvolMajor, Minor: uint32(slices.Index(k.zvols, link)), SizeBytes: sizeBytes}
 }
 
-func (k *Kernel) linkOf(number string) (string, error) {
+func (k *Kernel) sourceAt(_ context.Context, number string) (string, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	_, minor, err := blockdev.ParseNumber(number)

@@ -256,9 +256,8 @@ func (f *ZFS) ReleaseFilesystem(ctx context.Context, dir string, alive []netip.A
 }
 
 // ReleaseDevice implements controller.Host.
-func (f *ZFS) ReleaseDevice(ctx context.Context, device string) error {
-	name := strings.ReplaceAll(strings.TrimPrefix(device, "/dev/zvol/"), "+", " ")
-	return f.releaseHolds(ctx, device, nil, func() *node { return f.nodes[name] })
+func (f *ZFS) ReleaseDevice(ctx context.Context, name string) error {
+	return f.releaseHolds(ctx, name, nil, func() *node { return f.nodes[name] })
 }
 
 // releaseHolds drops the stale holds on the dataset that find returns.

@@ -157,12 +157,12 @@ func (f *ZFS) BlankBytes(ctx context.Context, zvol zfs.Dataset) (int64, error) {
 }
 
 // Users implements controller.Host. It reports the holds on a zvol.
-func (f *ZFS) Users(device string) ([]string, error) {
+func (f *ZFS) Users(name string) ([]string, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	n := f.nodes[strings.ReplaceAll(strings.TrimPrefix(device, "/dev/zvol/"), "+", " ")]
+	n := f.nodes[name]
 	if n == nil || f.keyMissing(n) {
-		return nil, &os.PathError{Op: "lstat", Path: device, Err: os.ErrNotExist}
+		return nil, &os.PathError{Op: "lstat", Path: name, Err: os.ErrNotExist}
 	}
 	return slices.Repeat([]string{"a process"}, len(n.holds)), nil
 }

@@ -2,26 +2,25 @@ package storage
 
 import (
 	"context"
-	"strings"
 )
 
 // Devices inspects the host's zvols.
 type Devices struct{ Host *Host }
 
 // Users implements controller.Devices.
-func (d Devices) Users(device string) ([]string, error) {
+func (d Devices) Users(dataset string) ([]string, error) {
 	switch {
-	case d.Host.Disk(device) == nil:
+	case d.Host.Disk(zvolDir+dataset) == nil:
 		return nil, errNoDevice
-	case d.Host.claimed(strings.TrimPrefix(device, zvolDir)):
+	case d.Host.claimed(dataset):
 		return []string{"the iSCSI backstore of a test"}, nil
 	}
 	return nil, nil
 }
 
 // Filesystem implements controller.Devices.
-func (d Devices) Filesystem(_ context.Context, device string) (fsType, what string, err error) {
-	disk := d.Host.Disk(device)
+func (d Devices) Filesystem(_ context.Context, dataset string) (fsType, what string, err error) {
+	disk := d.Host.Disk(zvolDir + dataset)
 	switch {
 	case disk == nil:
 		return "", "", errNoDevice

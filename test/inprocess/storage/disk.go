@@ -130,7 +130,7 @@ func (h *Host) device(path string) (zvol.Device, error) {
 	if d == nil {
 		return zvol.Device{}, errNoDevice
 	}
-	return zvol.Device{Major: d.major, Minor: d.minor, SizeBytes: d.SizeBytes()}, nil
+	return zvol.Device{Path: path, Major: d.major, Minor: d.minor, SizeBytes: d.SizeBytes()}, nil
 }
 
 // addDisk creates the device of a new zvol, as udev would.

@@ -89,7 +89,7 @@ func (h *Host) ZFS() ZFS { return ZFS{ZFS: h.Pool, host: h} }
 // Exporters returns new exporters for a starting daemon.
 func (h *Host) Exporters(log logrus.FieldLogger) map[string]export.Exporter {
 	zvols := zvol.NewOpener(log)
-	zvols.Open, zvols.Wait = h.device, 2*time.Second
+	zvols.Open, zvols.Search, zvols.Wait = h.device, nil, 2*time.Second
 	return map[string]export.Exporter{
 		"nfs": nfsd.New(h.nfs, h.nfs.Paths(), h.Naming.BaseIQN(), log),
 		"iscsi": lio.New(lio.Config{

@@ -1,0 +1,44 @@
+package blockdev
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
+)
+
+// Zvols has the methods of Host for zvols, which it takes by their datasets.
+type Zvols struct{ host Host }
+
+// NewZvols returns the Zvols of this machine.
+func NewZvols(r Runner) Zvols { return Zvols{New(r)} }
+
+// Users describes the kernel targets, stacked devices, mounts or processes that use a zvol. The error
+// matches fs.ErrNotExist if the zvol has no device.
+func (z Zvols) Users(dataset string) ([]string, error) {
+	d, err := zvoldev.Open(context.Background(), dataset)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.Close(); err != nil { // this process would count as a user
+		return nil, err
+	}
+	return z.host.users(d.Path, dataset)
+}
+
+// ReleaseDevice is like that of Host. It does nothing for a dataset without a device.
+func (z Zvols) ReleaseDevice(ctx context.Context, dataset string) error {
+	// Callers retry, also for filesystems, and each call could cost a search.
+	if stacked, err := filepath.Glob(filepath.Join(z.host.Sys, "block/zd*/holders/*")); len(stacked) == 0 {
+		return err
+	}
+	d, err := zvoldev.Open(ctx, dataset)
+	if errors.Is(err, zvoldev.ErrNoDevice) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(z.host.ReleaseDevice(ctx, d.Path), d.Close())
+}
