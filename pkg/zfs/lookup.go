@@ -41,6 +41,7 @@ var lookupProperties = map[string]nativeProperty{
 	"atime":                {on: onFilesystem, words: []string{"off", "on"}, unset: "on"},
 	"canmount":             {on: onFilesystem, words: []string{"off", "on", "noauto"}, unset: "on"},
 	"mountpoint":           {on: onFilesystem},
+	"quota":                {on: onFilesystem, localIfNoSource: true},
 	"refquota":             {on: onFilesystem, localIfNoSource: true},
 	"sync":                 {on: onDataset, words: []string{"standard", "always", "disabled"}, unset: "standard"},
 	"volblocksize":         {on: onZvol},
@@ -151,7 +152,7 @@ const (
 // isConverted reports whether convertProperties, convertInherited, convertSpace or convertUsage needs a property.
 func isConverted(name []byte) bool {
 	_, native := lookupProperties[string(name)]
-	native = native || slices.Contains(usageNumbers, string(name)) || string(name) == "quota"
+	native = native || slices.Contains(usageNumbers, string(name))
 	return native || bytes.IndexByte(name, ':') >= 0 || string(name) == "type" || string(name) == "readonly" || string(name) == "zoned"
 }
 

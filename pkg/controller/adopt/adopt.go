@@ -33,7 +33,7 @@ type Request struct {
 	// volume, regardless of the zvol's content.
 	FSType string
 	Block  bool
-	// SizeBytes is the quota to set on a filesystem. The default is the current refquota.
+	// SizeBytes is the refquota to set on a filesystem. The default is the current refquota.
 	// Without a refquota, the default is the sum of used and available space. The size of a zvol
 	// is never changed.
 	SizeBytes int64

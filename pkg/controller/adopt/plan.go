@@ -59,6 +59,11 @@ func (a *adoption) planFilesystem(ctx context.Context, uuid string) (marks, nati
 		{Name: "refquota", Value: strconv.FormatInt(bytes, 10)},
 		{Name: "setuid", Value: "off"}, {Name: "devices", Value: "off"},
 	})
+	// An expansion raises only the refquota. An import removes the quota by itself, so that it can be undone.
+	if quota := d.Bytes("quota"); quota > 0 && a.request.Import == nil {
+		native = append(native, zfs.Setting{Name: "quota", Value: "none"})
+		a.warn("a refquota of %s replaces the quota of %s, so snapshots no longer count", volume.Size(bytes).Rounded(), volume.Size(quota).Rounded())
+	}
 	if have, _ := d.Value("canmount"); have != "on" || a.hasNoMountpoint() {
 		native = append(native, zfs.Setting{Name: "canmount", Value: "on"})
 	}

@@ -78,7 +78,7 @@ func (p *Pool) DropIncoming(ctx context.Context, id volume.ID) error {
 }
 
 // notInherited holds the default values of properties that zfs-inherit(8) cannot reset.
-var notInherited = map[string]string{"refquota": "none", "refreservation": "none", "canmount": "on"}
+var notInherited = map[string]string{"quota": "none", "refquota": "none", "refreservation": "none", "canmount": "on"}
 
 // RestoreProperties resets the listed properties to the state that is recorded in r. A
 // property that was inherited becomes inherited again. A value that came from `zfs receive`

@@ -30,7 +30,7 @@ type ExpandRequest struct {
 // LIO reads the zvol's current size each time it needs the size (iblock_get_blocks in
 // drivers/target/target_core_iblock.c), so the node only has to rescan the disk.
 //
-// If the range cannot be satisfied or the pool lacks space, Expand returns fault.Range and
+// If the range cannot be satisfied, exceeds a quota, or the pool lacks space, Expand returns fault.Range and
 // changes nothing. It avoids fault.Exhausted, because after that error external-resizer does
 // not let the user request a smaller size.
 func (pr *Provisioner) Expand(ctx context.Context, req ExpandRequest) (bytes int64, node bool, err error) {
@@ -48,6 +48,9 @@ func (pr *Provisioner) Expand(ctx context.Context, req ExpandRequest) (bytes int
 		rec, parent, err := pr.loadWithParent(ctx, id)
 		if err == nil && req.Capability != nil {
 			err = class.CheckCapability(rec.Params.Protocol, *req.Capability)
+		}
+		if err == nil {
+			err = pr.checkQuotas(ctx, rec, parent, req.Size)
 		}
 		if err == nil {
 			err = pr.checkGrowth(rec, req.Size)
