@@ -71,7 +71,8 @@ const (
 	// was adopted or was created by an older version, the property is added the next time the
 	// volume is published.
 	PropContent = "tarn:content"
-	// PropSync marks a zvol on which Tarn, and not its administrator, has set sync=always.
+	// PropSync marks a zvol on which Tarn, and not its administrator, has set sync=always. With another value,
+	// it shows that the value of sync was chosen.
 	PropSync = "tarn:sync"
 	// PropKey stores the wrapped encryption key as JSON. A long value continues in properties
 	// whose names start with PropKey and a dot.

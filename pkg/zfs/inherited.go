@@ -12,6 +12,7 @@ type Inherited struct {
 	// Mountpoint is the filesystem's own mount point. It can lack the pool's altroot.
 	Mountpoint             string
 	Atime, ReadOnly, Zoned bool
+	Sync                   string
 }
 
 // Inherited returns the properties that the children of d inherit. d must come from Get.
@@ -21,7 +22,8 @@ func (d Dataset) Inherited() Inherited {
 		return value == "on"
 	}
 	dir, _ := d.Value("mountpoint")
-	return Inherited{Mountpoint: dir, Atime: isOn("atime"), ReadOnly: isOn("readonly"), Zoned: isOn("zoned")}
+	sync, _ := d.Value("sync")
+	return Inherited{Mountpoint: dir, Sync: sync, Atime: isOn("atime"), ReadOnly: isOn("readonly"), Zoned: isOn("zoned")}
 }
 
 // Inherited reads the properties that the children of a filesystem inherit. Like Lookup, it
@@ -48,6 +50,9 @@ func convertInherited(filesystem string, list nvlist) Inherited {
 	in := Inherited{
 		Mountpoint: "/" + filesystem,
 		Atime:      value("atime") != uint64(0), ReadOnly: value("readonly") == uint64(1), Zoned: value("zoned") == uint64(1),
+	}
+	if n, _ := value("sync").(uint64); n < uint64(len(lookupProperties["sync"].words)) {
+		in.Sync = lookupProperties["sync"].words[n]
 	}
 	if dir, ok := value("mountpoint").(string); ok {
 		in.Mountpoint = dir

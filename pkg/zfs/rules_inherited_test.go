@@ -16,7 +16,7 @@ var inheritedRules = []rule{
 			w.works(err)
 			equal(w, name, got, w.get(name).Inherited())
 		}
-		equal(w, "the child", w.get(w.at("tuned/child")).Inherited(), zfs.Inherited{Mountpoint: filepath.Join(w.dir, "tuned/child"), ReadOnly: true, Zoned: true})
+		equal(w, "the child", w.get(w.at("tuned/child")).Inherited(), zfs.Inherited{Mountpoint: filepath.Join(w.dir, "tuned/child"), ReadOnly: true, Zoned: true, Sync: "standard"})
 		_, err := w.Inherited(w.Context(), w.at("missing"))
 		w.fails(err, zfs.ErrNotExist)
 	}},

@@ -218,6 +218,7 @@ var table = []row{
 	ofVolume("CHAPPairMissing", volume.Inaccessible),
 	ofVolume("NotExported", volume.Inaccessible),
 	ofVolume("ExportIncomplete", volume.Degraded),
+	ofVolume("WritesAtRisk", volume.Degraded),
 	ofVolume("WrappedKeyUnusable", volume.Degraded),
 
 	{"ReplicationFailed", warning, "replication of pool tank fails", ofHost, func(s *state) { s.replica.Problem = "the cause" }},

@@ -128,6 +128,7 @@ func (ob *Observer) conditions(p *pool.Pool, rec *record.Volume, obs Observation
 	if !published || rec.LocalNode() != "" {
 		return list, nil
 	}
+	list = append(list, syncConditions(p, rec)...)
 	if ob.cfg.Exporters[rec.Params.Protocol] == nil {
 		return lost(report.ServerUnavailable, "%v", publish.ProtocolDisabledError("the volume", rec.Params.Protocol)), nil
 	}

@@ -233,6 +233,9 @@ func (c creation) spec(p *pool.Pool, uuid string) (zfs.Spec, error) {
 		if c.from == nil {
 			spec.Properties = append(spec.Properties, record.NewContent)
 		}
+		if sync := c.Properties["sync"]; c.Params.RisksWrites(sync) && c.Params.ZFS["sync"] != sync {
+			spec.Properties = append(spec.Properties, zfs.Setting{Name: volume.PropSync, Value: class.ChosenSync})
+		}
 		return spec, nil
 	}
 	dir, err := p.Mountpoint(c.id.Component)

@@ -48,8 +48,8 @@ func (pr *Provisioner) Modify(ctx context.Context, volumeID string, mutable map[
 		for _, s := range settings {
 			want[s.Name] = s.Value
 		}
-		if _, isMarked := rec.Dataset.Own(volume.PropSync); isMarked && want["sync"] != "" {
-			want[volume.PropSync] = "chosen" // removing the mark would take a second command
+		if _, isMarked := rec.Dataset.Own(volume.PropSync); isMarked && want["sync"] != "" || rec.Params.RisksWrites(want["sync"]) {
+			want[volume.PropSync] = class.ChosenSync
 		}
 		if err := pr.modify(ctx, rec, want); err != nil {
 			return err

@@ -39,7 +39,7 @@ func (pb *Publisher) dropAutomaticSync(ctx context.Context, r *record.Volume) (e
 		}
 		err = pb.cfg.ZFS.Inherit(ctx, r.Dataset.Name, "sync")
 	}
-	if _, isMarked := r.Dataset.Own(volume.PropSync); isMarked && err == nil {
+	if mark, isMarked := r.Dataset.Own(volume.PropSync); isMarked && mark != class.ChosenSync && err == nil {
 		err = pb.cfg.ZFS.Inherit(ctx, r.Dataset.Name, volume.PropSync)
 	}
 	return pool.WrapError(err, "remove sync=always from volume %s", r.ID)

@@ -14,4 +14,5 @@ const (
 	CHAPPairMissing      = "CHAPPairMissing"
 	NotExported          = "NotExported"
 	ExportIncomplete     = "ExportIncomplete"
+	WritesAtRisk         = "WritesAtRisk"
 )
