@@ -29,11 +29,10 @@ func (z Zvols) Users(dataset string) ([]string, error) {
 
 // ReleaseDevice is like that of Host. It does nothing for a dataset without a device.
 func (z Zvols) ReleaseDevice(ctx context.Context, dataset string) error {
-	// Callers retry, also for filesystems, and each call could cost a search.
-	if stacked, err := filepath.Glob(filepath.Join(z.host.Sys, "block/zd*/holders/*")); len(stacked) == 0 {
-		return err
-	}
-	d, err := zvoldev.Open(ctx, dataset)
+	d, err := zvoldev.OpenAmong(ctx, dataset, func(device string) (bool, error) {
+		holders, err := z.host.holders(filepath.Base(device))
+		return len(holders) > 0, err
+	})
 	if errors.Is(err, zvoldev.ErrNoDevice) {
 		return nil
 	}
@@ -41,4 +40,17 @@ func (z Zvols) ReleaseDevice(ctx context.Context, dataset string) error {
 		return err
 	}
 	return errors.Join(z.host.ReleaseDevice(ctx, d.Path), d.Close())
+}
+
+// HasFilesystem reports whether a filesystem is mounted directly from a zvol, in any namespace.
+func (z Zvols) HasFilesystem(dataset string) (bool, error) {
+	d, err := zvoldev.OpenAmong(context.Background(), dataset, z.host.hasFilesystem)
+	if errors.Is(err, zvoldev.ErrNoDevice) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	isMounted, err := z.host.hasFilesystem(d.Path)
+	return isMounted, errors.Join(err, d.Close())
 }

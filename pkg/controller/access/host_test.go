@@ -24,6 +24,8 @@ type host struct {
 	node         io.Closer
 	id, obstacle string
 	kernel       string
+	// mounted is the zvol from which a filesystem is mounted.
+	mounted string
 	// pods has the user of each volume.
 	pods map[string][]string
 	// readers have all volumes open.
@@ -47,6 +49,7 @@ func newHost(t *testing.T, change ...func(*controller.Config)) *host {
 func (h *host) ID() (string, error)                                 { return h.id, nil }
 func (h *host) Obstacle(volume.Kind) string                         { return h.obstacle }
 func (h *host) KernelRelease() (string, error)                      { return h.kernel, nil }
+func (h *host) HasFilesystem(zvol string) (bool, error)             { return zvol == h.mounted, nil }
 func (*host) PrepareDisk(context.Context, grant.Grant, int64) error { return nil }
 func (h *host) Writers(g grant.Grant) ([]string, error)             { return h.pods[g.VolumeID], nil }
 

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/local/fence"
 	"github.com/tarn-csi/tarn/pkg/local/grant"
@@ -24,6 +25,8 @@ type Machine interface {
 	Obstacle(volume.Kind) string
 	// KernelRelease returns the output of `uname -r`.
 	KernelRelease() (string, error)
+	// HasFilesystem is that of blockdev.Zvols.
+	HasFilesystem(zvol string) (bool, error)
 	ImportID(dataset string) (string, error)
 	// PrepareDisk waits for the device of a zvol, and write-protects it for a read-only grant.
 	PrepareDisk(ctx context.Context, g grant.Grant, sizeBytes int64) error
@@ -68,6 +71,11 @@ func (Linux) KernelRelease() (string, error) {
 	var name unix.Utsname
 	err := unix.Uname(&name)
 	return unix.ByteSliceToString(name.Release[:]), os.NewSyscallError("uname", err)
+}
+
+// HasFilesystem implements Machine.
+func (m Linux) HasFilesystem(zvol string) (bool, error) {
+	return blockdev.NewZvols(m.Runner).HasFilesystem(zvol)
 }
 
 // ImportID calls zfs.ImportID.

@@ -57,6 +57,17 @@ func TestADiskWithOnlyAGrantDoesNotGrow(t *testing.T) {
 	rig.WantKind(t, h.expand(2*rig.GiB), fault.Precondition, "stop its pods")
 }
 
+func TestADiskWithAnyMountedFilesystemDoesNotGrow(t *testing.T) {
+	h := newHost(t)
+	raw := rig.To(h.create(volume.ISCSI), rig.NodeA)
+	raw.Capability.Type, h.mounted = volume.Block, dataset
+	rig.WantKind(t, h.expand(2*rig.GiB), fault.Precondition, "a filesystem is mounted")
+	h.MustPublish(raw)
+	rig.WantKind(t, h.expand(2*rig.GiB), fault.Precondition, "a filesystem is mounted")
+	h.kernel = "6.7.0"
+	rig.Must(t, h.expand(2*rig.GiB))
+}
+
 func TestOtherVolumesGrowOnAnOldKernel(t *testing.T) {
 	for name, start := range map[string]func(*host){
 		"dataset": func(h *host) { h.startPod(volume.NFS) },

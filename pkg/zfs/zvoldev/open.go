@@ -49,7 +49,18 @@ var thisHost = &host{openNode: openNode}
 
 // Open finds the device of a zvol, opens it for reading, and verifies its name. It needs no udev, and does not wait for
 // a device to appear. It returns ErrNoDevice only if it has ruled out every device.
-func Open(ctx context.Context, dataset string) (*Device, error) { return thisHost.open(ctx, dataset) }
+func Open(ctx context.Context, dataset string) (*Device, error) {
+	return thisHost.open(ctx, dataset, nil)
+}
+
+// Filter takes a path such as /dev/zd16, and must not open it.
+type Filter func(device string) (bool, error)
+
+// OpenAmong is like Open, but its search skips the devices that a filter rejects. A caller that cares only about a
+// zvol in use thereby opens no unused one. The filter does not apply to the hints.
+func OpenAmong(ctx context.Context, dataset string, filter Filter) (*Device, error) {
+	return thisHost.open(ctx, dataset, filter)
+}
 
 // OpenHinted is the first step of Open. It tries only the likely devices, and returns ErrNoHint instead of searching.
 func OpenHinted(dataset string) (*Device, error) { return thisHost.openHinted(dataset) }
@@ -98,7 +109,7 @@ func isAbsent(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENXIO) || errors.Is(err, unix.ENODEV) || errors.Is(err, unix.EACCES)
 }
 
-func (h *host) open(ctx context.Context, dataset string) (*Device, error) {
+func (h *host) open(ctx context.Context, dataset string, filter Filter) (*Device, error) {
 	if d, err := whileBusy(ctx, func() (*Device, error) { return h.openHinted(dataset) }); err == nil || errors.Is(err, ErrRestartSys) {
 		return d, err
 	}
@@ -107,6 +118,12 @@ func (h *host) open(ctx context.Context, dataset string) (*Device, error) {
 	for _, node := range nodes {
 		if err := ctx.Err(); err != nil {
 			return nil, err
+		}
+		if filter != nil {
+			if isWanted, err := filter("/dev/" + node); !isWanted {
+				doubt = cmp.Or(doubt, err)
+				continue
+			}
 		}
 		if pool := poolOf(links[node]); h.isSuspended(pool) {
 			doubt = cmp.Or(doubt, fmt.Errorf("%s is linked to pool %s, which is suspended", node, pool))
@@ -125,7 +142,6 @@ func (h *host) open(ctx context.Context, dataset string) (*Device, error) {
 	if doubt != nil {
 		return nil, fmt.Errorf("cannot rule out a device: %w", doubt)
 	}
-	h.lastSeen.Delete(dataset)
 	return nil, ErrNoDevice
 }
 

@@ -63,7 +63,7 @@ func (m *machine) link(path, node string) {
 
 func (m *machine) wantDevice(path string) *Device {
 	m.t.Helper()
-	d, err := m.open(m.t.Context(), wanted)
+	d, err := m.open(m.t.Context(), wanted, nil)
 	if m.must(err); d.Path != path {
 		m.t.Fatalf("opened %s, want %s", d.Path, path)
 	}
@@ -137,7 +137,7 @@ func TestOnlyACompleteSearchReportsNoDevice(t *testing.T) {
 			m.link("/dev/zvol/tank/other", "zd16")
 			m.write("/proc/spl/kstat/zfs/tank/state", c.state)
 			m.errs["zd16"] = c.errs
-			_, err := m.open(t.Context(), "vault/none")
+			_, err := m.open(t.Context(), "vault/none", nil)
 			if err == nil || errors.Is(err, ErrNoDevice) != c.isAbsent || errors.Is(err, fs.ErrNotExist) != c.isAbsent {
 				t.Errorf("got %v", err)
 			}
@@ -145,6 +145,17 @@ func TestOnlyACompleteSearchReportsNoDevice(t *testing.T) {
 				t.Error("opened a zvol of a suspended pool")
 			}
 		})
+	}
+}
+
+func TestAFilterLimitsTheSearch(t *testing.T) {
+	m := newMachine(t)
+	_, err := m.open(t.Context(), wanted, func(device string) (bool, error) { return device == "/dev/zd16", nil })
+	if !errors.Is(err, ErrNoDevice) || !slices.Equal(m.opened, []string{"zd16"}) {
+		t.Errorf("got %v after opening %q", err, m.opened)
+	}
+	if _, err = m.open(t.Context(), wanted, func(string) (bool, error) { return false, unix.EPERM }); !errors.Is(err, unix.EPERM) {
+		t.Errorf("got %v", err)
 	}
 }
 
