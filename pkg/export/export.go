@@ -67,6 +67,8 @@ type Status struct {
 	Clients []string
 	// Source is the exported directory or device, or "" if it is unknown.
 	Source string
+	// ActualSource is empty unless the kernel serves another zvol than Source, or that zvol was renamed.
+	ActualSource string
 }
 
 // Foreign is an export that this driver instance does not manage.

@@ -190,7 +190,7 @@ var reasons = map[Reason]struct {
 	report.PoolDegraded: {}, report.PoolSuspended: {}, report.PoolUnavailable: {}, report.ServerUnavailable: {},
 	report.PropertiesUnreadable: {}, report.EncryptionKeyMissing: {}, report.WrappedKeyUnusable: {}, report.NotMounted: {},
 	report.MountedElsewhere: {}, report.CHAPPairMissing: {}, report.NotExported: {}, report.ExportIncomplete: {},
-	report.WritesAtRisk: {},
+	report.WritesAtRisk: {}, report.WrongDisk: {},
 }
 
 // Reasons returns all reasons, sorted.

@@ -217,6 +217,7 @@ var table = []row{
 	ofVolume("MountedElsewhere", volume.Inaccessible),
 	ofVolume("CHAPPairMissing", volume.Inaccessible),
 	ofVolume("NotExported", volume.Inaccessible),
+	ofVolume("WrongDisk", volume.Inaccessible),
 	ofVolume("ExportIncomplete", volume.Degraded),
 	ofVolume("WritesAtRisk", volume.Degraded),
 	ofVolume("WrappedKeyUnusable", volume.Degraded),

@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // ConfirmedConditions checks a volume against two readings of the kernel's exports, one from
@@ -138,6 +139,10 @@ func (ob *Observer) conditions(p *pool.Pool, rec *record.Volume, obs Observation
 	st, _, err := obs.export(rec.Params.Protocol)
 	if err != nil {
 		return nil, err
+	}
+	if served, isOther := zvoldev.DatasetOf(st.ActualSource); isOther && served != rec.Dataset.Name {
+		return lost(report.WrongDisk, "the volume's target serves the zvol %s instead of %s: stop the volume's pods now, which removes the target, and then check the data of both disks",
+			served, rec.Dataset.Name), nil
 	}
 	return append(list, ob.exportConditions(p, rec, st)...), nil
 }

@@ -15,4 +15,5 @@ const (
 	NotExported          = "NotExported"
 	ExportIncomplete     = "ExportIncomplete"
 	WritesAtRisk         = "WritesAtRisk"
+	WrongDisk            = "WrongDisk"
 )

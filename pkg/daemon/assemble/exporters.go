@@ -38,7 +38,7 @@ func newExporters(c config.Config, zvols *zvol.Opener, runner *run.Runner, log l
 	if c.Serves(volume.ISCSI) {
 		exporters[volume.ISCSI] = lio.New(lio.Config{
 			FS: configfs.NewHost(configfs.Root), Naming: naming, LockPath: filepath.Join(lock.Dir(c.RunDir), configfs.LockName),
-			Log: log, Runner: runner, Passive: passive, Zvols: zvols,
+			Log: log, Runner: runner, Passive: passive, Zvols: zvols, SourceAt: zvol.SourceAt,
 		})
 	}
 	if c.Serves(volume.NVMe) {

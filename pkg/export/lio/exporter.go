@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"sync"
 
 	"github.com/sirupsen/logrus"
 
@@ -42,6 +43,8 @@ type Config struct {
 	Passive bool
 	// Zvols opens the devices. The default is zvol.NewOpener.
 	Zvols *zvol.Opener
+	// SourceAt is zvol.SourceAt, except in tests. If it is nil, no status has an ActualSource.
+	SourceAt func(ctx context.Context, number string) (string, error)
 }
 
 // Exporter implements export.Exporter. It is safe for concurrent use, and several Exporters
@@ -54,7 +57,10 @@ type Exporter struct {
 	runner       Runner
 	passive      bool
 	zvols        *zvol.Opener
+	sourceAt     func(ctx context.Context, number string) (string, error)
 	skipReadBack bool
+	// verified holds, by UUID, the backstoreState of the targets that serve the right zvol.
+	verified *sync.Map
 	// surveyed holds the targets by UUID. It is nil unless Survey has returned this Exporter.
 	surveyed map[string]state
 }
@@ -67,13 +73,15 @@ var (
 // New returns an Exporter. It does not access the host.
 func New(c Config) *Exporter {
 	e := &Exporter{
-		fs:      c.FS,
-		naming:  c.Naming,
-		lock:    configfs.NewLock(c.LockPath),
-		log:     c.Log,
-		runner:  c.Runner,
-		passive: c.Passive,
-		zvols:   c.Zvols,
+		fs:       c.FS,
+		naming:   c.Naming,
+		lock:     configfs.NewLock(c.LockPath),
+		log:      c.Log,
+		runner:   c.Runner,
+		passive:  c.Passive,
+		zvols:    c.Zvols,
+		sourceAt: c.SourceAt,
+		verified: &sync.Map{},
 	}
 	if e.zvols == nil {
 		e.zvols = zvol.NewOpener(c.Log)
@@ -157,6 +165,7 @@ func (e *Exporter) Remove(ctx context.Context, uuid string) error {
 		return fault.New(fault.Invalid, "%q is not a valid volume UUID", volume.Printable(uuid))
 	}
 	n := e.pathsFor(uuid)
+	defer e.verified.Delete(uuid)
 	if err := e.withLock(ctx, func(t tree) error { return t.remove(n) }); err != nil {
 		return fmt.Errorf("remove target %s: %w", n.iqn, err)
 	}

@@ -37,7 +37,7 @@ func (e *Exporter) Survey(ctx context.Context) ([]export.Status, export.Exporter
 		if err != nil {
 			return nil, nil, err
 		}
-		list, withSurvey.surveyed[uuid] = append(list, s.status(n)), s
+		list, withSurvey.surveyed[uuid] = append(list, e.status(ctx, n, s)), s
 	}
 	return list, &withSurvey, nil
 }
@@ -74,11 +74,14 @@ func (e *Exporter) Status(ctx context.Context, uuid string) (export.Status, bool
 	if err != nil {
 		return export.Status{}, false, err
 	}
-	return s.status(n), s.exists || s.backstore.exists, nil
+	return e.status(ctx, n, s), s.exists || s.backstore.exists, nil
 }
 
-func (s state) status(n targetPaths) export.Status {
-	return export.Status{UUID: n.uuid, Complete: len(s.defects(n)) == 0, Clients: s.clients(), Source: s.backstore.udevPath}
+func (e *Exporter) status(ctx context.Context, n targetPaths, s state) export.Status {
+	return export.Status{
+		UUID: n.uuid, Complete: len(s.defects(n)) == 0, Clients: s.clients(),
+		Source: s.backstore.udevPath, ActualSource: e.otherZvol(ctx, n.uuid, s.backstore),
+	}
 }
 
 // clients returns the sorted names of the initiators that have access to the LUN.

@@ -2,6 +2,8 @@ package storage
 
 import (
 	"bytes"
+	"context"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -131,6 +133,25 @@ func (h *Host) device(path string) (zvol.Device, error) {
 		return zvol.Device{}, errNoDevice
 	}
 	return zvol.Device{Path: path, Major: d.major, Minor: d.minor, SizeBytes: d.SizeBytes()}, nil
+}
+
+// sourceAt is the reverse of device.
+func (h *Host) sourceAt(_ context.Context, number string) (string, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for name, d := range h.disks {
+		if number == fmt.Sprintf("%d:%d", d.major, d.minor) {
+			return zvolDir + name, nil
+		}
+	}
+	return "", errNoDevice
+}
+
+// SwapDisks exchanges the devices of two zvols, so that an existing target serves the wrong one.
+func (h *Host) SwapDisks(a, b string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.disks[a], h.disks[b] = h.disks[b], h.disks[a]
 }
 
 // addDisk creates the device of a new zvol, as udev would.

@@ -93,7 +93,7 @@ func (h *Host) Exporters(log logrus.FieldLogger) map[string]export.Exporter {
 	return map[string]export.Exporter{
 		"nfs": nfsd.New(h.nfs, h.nfs.Paths(), h.Naming.BaseIQN(), log),
 		"iscsi": lio.New(lio.Config{
-			FS: h.Writes, Naming: h.Naming, LockPath: h.Dir("configfs.lock"), Log: log, Zvols: zvols,
+			FS: h.Writes, Naming: h.Naming, LockPath: h.Dir("configfs.lock"), Log: log, Zvols: zvols, SourceAt: h.sourceAt,
 		}),
 	}
 }
