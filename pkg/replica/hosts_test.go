@@ -73,6 +73,8 @@ type host struct {
 	// admit can refuse the space for a stream. It can be nil.
 	admit   func(bytes int64) error
 	silence time.Duration
+	// password is the digest of all stored credentials.
+	password string
 	// isFiltered makes the host silent, but lets it call the other.
 	isFiltered atomic.Bool
 	// alter changes the streams that the host sends.

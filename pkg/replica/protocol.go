@@ -46,6 +46,8 @@ type state struct {
 	// ListsRounds and KeepsScheduled are false for version 0.3.0.
 	ListsRounds    bool `json:"listsRounds,omitempty"`
 	KeepsScheduled bool `json:"keepsScheduled,omitempty"`
+	// ComparesPasswords is false up to version 0.5.0, which detects a missing password only after a migration's first round.
+	ComparesPasswords bool `json:"comparesPasswords,omitempty"`
 }
 
 // proposal describes a migration that has not begun.
@@ -57,7 +59,8 @@ type proposal struct {
 	// NeededBytes is the least space that the copy needs.
 	NeededBytes int64 `json:"neededBytes"`
 	// Mountpoints are those of the parent and of single volumes.
-	Mountpoints []string `json:"mountpoints,omitempty"`
+	Mountpoints []string   `json:"mountpoints,omitempty"`
+	Passwords   []password `json:"passwords,omitempty"`
 }
 
 // offer begins a round.
@@ -135,5 +138,5 @@ func (p *Pool) currentState(ctx context.Context) (state, error) {
 
 func (p *Pool) stateOf(ctx context.Context, l local) (state, error) {
 	guid, err := p.cfg.ZFS.PoolProperty(ctx, p.Parent, "guid")
-	return state{l.isActive(), l.role, guid, manifest.GUID(l.parent), l.mountpoint(), p.Served.Identity(), true, true}, err
+	return state{l.isActive(), l.role, guid, manifest.GUID(l.parent), l.mountpoint(), p.Served.Identity(), true, true, true}, err
 }

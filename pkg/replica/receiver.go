@@ -67,7 +67,7 @@ func (r receiver) inspect(ctx context.Context, m proposal) (reasons []string, er
 			return nil, err
 		}
 	}
-	found := []error{r.checkSubscribed(m.Nodes), r.checkNoneVanished(), r.Served.CheckReady(ctx, nil)}
+	found := []error{r.checkSubscribed(m.Nodes), r.checkNoneVanished(), r.Served.CheckReady(ctx, nil), r.checkPasswords(m.Passwords)}
 	for _, dir := range slices.Compact(append([]string{m.Sender.Mountpoint}, m.Mountpoints...)) {
 		found = append(found, r.checkMountpoint(ctx, dir))
 	}

@@ -99,7 +99,7 @@ func TestStreamsKeepTheirSnapshotsFromExpiring(t *testing.T) {
 }
 
 // poseAsOlder puts a relay before the daemon until its next start. Like version 0.3.0, the relay lacks
-// the field keepsScheduled and the call describe.
+// the fields keepsScheduled and passwords, and the call describe.
 func (h *host) poseAsOlder() {
 	files, err := certs.Open(h.certs, quiet.Logger())
 	h.must(err)
@@ -107,7 +107,7 @@ func (h *host) poseAsOlder() {
 	relay := &peer.Server{Hosts: []netip.Addr{netip.MustParseAddr("127.0.0.1")}, TLS: files.HostServer(), Log: quiet.Logger()}
 	for _, m := range []peer.Method[json.RawMessage, json.RawMessage]{"v1/state", "v1/join", "v1/inspect", "v1/prepare", "v1/stream", "v1/commit"} {
 		m.Handle(relay, func(ctx context.Context, c peer.Call[json.RawMessage]) (json.RawMessage, error) {
-			answer, err := m.Call(ctx, daemon, c.Request, c.Data)
+			answer, err := m.Call(ctx, daemon, bytes.ReplaceAll(c.Request, []byte(`"passwords"`), []byte(`"unknown"`)), c.Data)
 			return bytes.ReplaceAll(answer, []byte("keepsScheduled"), []byte("unknown")), err
 		})
 	}

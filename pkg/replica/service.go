@@ -68,6 +68,8 @@ type Served interface {
 	Withdraw(ctx context.Context) error
 	// CheckReady returns an error if this host could not export the volumes.
 	CheckReady(ctx context.Context, volumes []*record.Volume) error
+	// PasswordDigest returns a hash of the credentials that this host has stored for a publication with chap: secrets, or "".
+	PasswordDigest(uuid, node string) (string, error)
 	// AwaitServed waits until the directory announces the pool.
 	AwaitServed(ctx context.Context) error
 	// Subscribers returns the nodes that follow this host's directory.

@@ -44,11 +44,11 @@ func (p *Pool) survey(ctx context.Context, l local, host netip.AddrPort) (Survey
 	}
 	source := fit.Source{Place: fit.NewPlace(pool, l.parent), Parent: l.parent, Volumes: tree.Volumes()}
 	s := Survey{Volumes: len(volumes), LeftBehind: append(leftBehind(tree), source.PropertiesLeftBehind()...)}
-	if own.Identity["chap"] == string(volume.CHAPSecrets) {
-		s.LeftBehind = append(s.LeftBehind, "the passwords of chap: secrets: copy the folder chap of the state directory to the target first")
-	}
 	own.Role.ID = cmp.Or(own.Role.ID, volume.NewUUID())
 	m := proposal{Sender: own, Nodes: nodesOf(volumes), Mountpoints: source.Mountpoints()}
+	if m.Passwords, err = p.passwords(volumes); err != nil {
+		return s, err
+	}
 	for _, e := range tree.Volumes() {
 		bytes := e.Bytes("referenced")
 		if e.Origin != nil {
@@ -63,6 +63,9 @@ func (p *Pool) survey(ctx context.Context, l local, host netip.AddrPort) (Survey
 		return s, err
 	}
 	target, err := call(ctx, p, host, describe, detail{IsFull: true})
+	if len(m.Passwords) > 0 && !target.State.ComparesPasswords {
+		s.LeftBehind = append(s.LeftBehind, "the passwords of chap: secrets: copy the folder chap of the state directory to the target first")
+	}
 	if !target.State.KeepsScheduled && slices.ContainsFunc(volumes, (*record.Volume).HasHadPolicy) {
 		s.LeftBehind = append(s.LeftBehind, "any scheduled snapshots, which later rounds also remove from this host")
 		if slices.ContainsFunc(volumes, func(r *record.Volume) bool { return r.Policy.Protects() }) {
