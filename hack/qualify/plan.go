@@ -114,7 +114,7 @@ var pieces = []piece{
 
 	long("volumes", 8, "test/e2e", "BackupOfAllVolumes EncryptedSnapshotsAndClones EncryptedVolumesWithAMisbehavingKMS RollbackOfRekeyedVolumesWithoutDaemon "+
 		"RollbackIsFinishedAfterACrash RollbackRefusesUsersOnTheHost RollbackWithoutSpace TopFollowsEncryptedVolumesThroughTheTrash TopFollowsReusedIDs"),
-	long("wrong-disk", 2, "test/e2e", "AnUpgradeReportsATargetOnTheWrongZvol"),
+	long("older-versions", 3, "test/e2e", "AnUpgradeReportsATargetOnTheWrongZvol EachVersionAnswersForAnotherHostsPool"),
 	long("cases", 1, "test/cases", "EmptyNVMeVolumesAreCheapAndHaveNoStripes TheManualsFilterLetsLVMUseARawNVMeVolume OnlyDisksCanMapUserIDs OnePoolOfTwoFails"),
 	// Only Debian 13's OpenZFS replaces a device that is open.
 	long("devices", 5, "test/cases", "APublishWaitsForTheFinalDevice ABackupWaitsForTheFinalDevice ARestoredVolmodeOutdatesTheDevice").on("trixie"),
