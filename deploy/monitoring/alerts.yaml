@@ -104,6 +104,13 @@ groups:
         annotations:
           summary: '{{ $value }} {{ $labels.protocol }} exports on {{ or $labels.storage_host $labels.instance }} belong to no volume'
           description: Tarn could not remove the exports. Run `tarn orphans` to list them, and see the log for the cause.
+      - alert: TarnBlockCloningUnsafe
+        expr: tarn_problems{reason="BlockCloningUnsafe"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: OpenZFS on {{ or $labels.storage_host $labels.instance }} can return wrong data for copied files
+          description: Upgrade OpenZFS, or turn block cloning off. Run `tarn check` on that host for the steps.
       - alert: TarnVolumeInaccessible
         expr: sum by (instance, storage_host, pool, reason) (tarn_volume_conditions{severity="INACCESSIBLE"}) > 0
         for: 5m

@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/node/trim"
 	"github.com/tarn-csi/tarn/pkg/status"
+	"github.com/tarn-csi/tarn/pkg/zfs/cloning"
 )
 
 // Sources supplies the data for the metrics and the HTTP pages. Its functions must not
@@ -77,6 +78,8 @@ type Sources struct {
 	Keys   func() status.Keys
 	// UnsavedKeys returns the changes since the keys were last saved or exported.
 	UnsavedKeys func() status.UnsavedKeys
+	// Cloning returns the risk of block cloning on a storage host.
+	Cloning func() cloning.Risk
 	// CSIDriver returns the fields of the cluster's CSIDriver object.
 	CSIDriver func() []status.DriverField
 	// Children lists the running child processes, with secrets masked.

@@ -39,6 +39,8 @@ const (
 	LastCheckFailed Reason = "LastCheckFailed"
 	ReconcileFailed Reason = "ReconcileFailed"
 	DatasetMissing  Reason = "DatasetMissing"
+
+	BlockCloningUnsafe Reason = "BlockCloningUnsafe"
 )
 
 // The reasons about local access.
@@ -139,6 +141,7 @@ var reasons = map[Reason]struct {
 
 	LocalVolumeNearlyFull: {Warning, "expand its claim, or free up space"},
 	LocalWritesUnsaved:    {Critical, "expand its claim or free up space at once, check its data, and run `zfs inherit tarn:unsaved-writes` on its dataset"},
+	BlockCloningUnsafe:    {Warning, ""},
 
 	ReplicationFailed:     {Warning, "see `tarn pool status` on both hosts"},
 	StandbyNeedsAttention: {Warning, "see `tarn pool status` on both hosts"},

@@ -93,7 +93,7 @@ var layers = [][]string{
 	{"pkg/attach/native", "pkg/attach/nfs/forward"},
 	{"pkg/attach/iscsi", "pkg/attach/nfs", "pkg/attach/nvme", "pkg/export/lio", "pkg/export/nfsd", "pkg/export/nvmet", "pkg/export/offline", "pkg/local/fence", "pkg/takeover/oldtarget"},
 	{"pkg/attach", "pkg/attach/iscsi/redirect", "pkg/attach/nvme/handshake", "pkg/backup/restic", "pkg/blockdev", "pkg/export", "pkg/export/configfs", "pkg/export/nfsd/nfsconf", "pkg/export/nvmet/gate", "pkg/export/zvol", "pkg/kms", "pkg/kms/provider", "pkg/local/grant", "pkg/local/procs", "pkg/local/zfsmount", "pkg/zfs"},
-	{"pkg/backup/segmentfs", "pkg/mount", "pkg/zfs/sendstream", "pkg/zfs/zvoldev"},
+	{"pkg/backup/segmentfs", "pkg/mount", "pkg/zfs/cloning", "pkg/zfs/sendstream", "pkg/zfs/zvoldev"},
 	{"pkg/blockdev/mapper", "pkg/mount/direct"},
 	{"pkg/mount/kernel"},
 	{"pkg/kstat", "pkg/mount/diskio", "pkg/mount/kernel/child"},

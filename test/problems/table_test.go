@@ -16,6 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs/cloning"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 )
 
@@ -44,6 +45,7 @@ type state struct {
 	standby         status.Standby
 	target          report.BackupTarget
 	schedule        error
+	cloning         cloning.Risk
 	failover        status.Failover
 	cluster         status.Cluster
 	node            sweep.Stats
@@ -89,6 +91,7 @@ func (s *state) sources() monitoring.Sources {
 		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.reconciled), Backups: always([]report.BackupTarget{s.target}),
 		Replicas: always([]report.Replica{s.replica}), Standby: s.standby, Failover: always(s.failover),
 		Schedules: always(map[string]error{s.volume.ID: s.schedule}), Isolation: always(s.isolation), MissingPaths: always(s.paths),
+		Cloning:   always(s.cloning),
 		NodeStats: always(s.node), Locations: always(directory.Locations{{Pool: "tank", Protocol: "cable"}: {Status: s.location, Reason: "the cause"}}),
 		Fleet: always(status.Fleet{IsLeader: true, Hosts: []status.FleetHost{s.host}, Pools: []status.FleetPool{s.routed}}), SearchHost: findNothing,
 	}
@@ -151,6 +154,13 @@ func oldCopy(sender string, isStandbyHost bool) func(*state) {
 	}
 }
 
+func clonesUnsafely(protocol string, nodes ...string) func(*state) {
+	return func(s *state) {
+		s.cloning = cloning.Risk{Message: "the cause", Advice: "the remedy"}
+		s.volume.Protocol, s.volume.PublishedTo, s.volume.Export = protocol, nodes, report.ExportOpen
+	}
+}
+
 // backedUp gives the volume a last backup of some age, and a target that it got a year ago.
 func backedUp(interval, age time.Duration) func(*state) {
 	return func(s *state) {
@@ -207,6 +217,9 @@ var table = []row{
 	{"PoolNearlyFull", warning, "pool tank 91 % full", ofHost, func(s *state) { s.pool.UsedBytes, s.pool.AvailableBytes = 91, 9 }},
 	{"TrashEvicted", warning, "trash of pool tank evicted", ofHost, func(s *state) { s.pool.Trash = report.Trash{Evicted: 1, Recent: make([]report.Eviction, 1)} }},
 	{"ServerUnavailable", critical, "cable server unavailable", ofHost, ofVolume("ServerUnavailable", volume.Inaccessible).change},
+	{"BlockCloningUnsafe", warning, "block cloning unsafe", ofHost, clonesUnsafely(volume.NFS, "worker-a")},
+	{"", "good", "healthy", ofHost, clonesUnsafely(volume.NFS)},
+	{"", "good", "healthy", ofHost, clonesUnsafely(volume.ISCSI, "worker-a")},
 	{"ExportUnwanted", warning, "2 cable exports left over", ofHost, func(s *state) { s.reconciled.Unwanted["cable"] = 2 }},
 	{"LastCheckFailed", warning, "last check failed", ofHost, func(s *state) { s.reconciled.Err = errCause }},
 	{"ReconcileFailed", warning, "1 volume degraded", ofHost, func(s *state) { s.volume.Trouble = "the cause" }},

@@ -1,0 +1,23 @@
+package status
+
+import (
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs/cloning"
+)
+
+// examineCloning reports the risk while a dataset is published. ZFS clones no blocks of a zvol.
+func examineCloning(risk cloning.Risk, r *report.Reconcile) Results {
+	if r == nil {
+		return nil
+	}
+	isExposed := func(v report.Volume) bool {
+		return v.Published() && slices.Contains(volume.Filesystem.Protocols(), v.Protocol)
+	}
+	hasExposedVolume := slices.ContainsFunc(r.Pools, func(p report.Pool) bool { return slices.ContainsFunc(p.Volumes, isExposed) })
+	unsafe := when(hasExposedVolume && risk != cloning.Risk{}, BlockCloningUnsafe, "block cloning unsafe", "%s", risk.Message)
+	unsafe.Advice = risk.Advice
+	return Results{rule(cloning.Subject, unsafe).unknownIf(r.Ended.IsZero())}
+}

@@ -1,0 +1,51 @@
+// Package cloning detects an OpenZFS whose block cloning can return wrong data.
+//
+// Tarn cannot turn the cloning off for its own volumes. cp(1) on a node sends CLONE or COPY of NFS 4.2, and the server
+// passes both to the filesystem whatever the export's options (nfsd4_clone_file_range and nfsd_copy_file_range in
+// fs/nfsd/vfs.c). A local pod needs no server. ZFS then checks only a parameter of its module and a feature of the pool,
+// which cannot be disabled (zpl_clone_file_range_impl in zpl_file_range.c).
+package cloning
+
+import (
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+)
+
+// Subject names the risk in `tarn check` and among the problems.
+const Subject = "block cloning"
+
+// Risk describes the fault. It is zero on a safe host.
+type Risk struct{ Message, Advice string }
+
+// Assess reads the state of the ZFS module below a root directory. A host without the module is safe.
+func Assess(root fs.FS) Risk {
+	content, err := fs.ReadFile(root, "sys/module/zfs/version")
+	version, _, _ := strings.Cut(strings.TrimSpace(string(content)), "-")
+	if err != nil || !misreadsClones(version) {
+		return Risk{}
+	}
+	// Version 2.2.0 lacks the parameter, and always clones.
+	enabled, err := fs.ReadFile(root, "sys/module/zfs/parameters/zfs_bclone_enabled")
+	if strings.TrimSpace(string(enabled)) == "0" {
+		return Risk{}
+	}
+	r := Risk{
+		Message: fmt.Sprintf("in a pool with block cloning, OpenZFS %s can return wrong data for a file that a pod has just copied", version),
+		Advice:  "install OpenZFS 2.3.9, 2.4.4 or later",
+	}
+	if err == nil {
+		r.Advice += ", or write 0 to /sys/module/zfs/parameters/zfs_bclone_enabled and add `options zfs zfs_bclone_enabled=0` to /etc/modprobe.d/zfs.conf"
+	}
+	return r
+}
+
+// misreadsClones reports whether a version returns zeros for blocks that were cloned after a truncation
+// (openzfs/zfs#18421). The fix in 2.3.7 and 2.4.2 caused the reverse fault (openzfs/zfs#18724). No 2.2 has either fix.
+func misreadsClones(version string) bool {
+	v := make([]int, 3)
+	_, err := fmt.Sscanf(version, "%d.%d.%d", &v[0], &v[1], &v[2])
+	isBetween := func(first, fixed []int) bool { return slices.Compare(v, first) >= 0 && slices.Compare(v, fixed) < 0 }
+	return err == nil && (isBetween([]int{2, 2, 0}, []int{2, 3, 9}) || isBetween([]int{2, 4, 0}, []int{2, 4, 4}))
+}
