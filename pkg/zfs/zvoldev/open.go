@@ -56,8 +56,8 @@ func Open(ctx context.Context, dataset string) (*Device, error) {
 // Filter takes a path such as /dev/zd16, and must not open it.
 type Filter func(device string) (bool, error)
 
-// OpenAmong is like Open, but its search skips the devices that a filter rejects. A caller that cares only about a
-// zvol in use thereby opens no unused one. The filter does not apply to the hints.
+// OpenAmong is like Open, but for a caller that cares only about a zvol in use. Its search opens only the devices that
+// the filter accepts, which must be in use, so it also works while a pool is suspended. A hint is not filtered.
 func OpenAmong(ctx context.Context, dataset string, filter Filter) (*Device, error) {
 	return thisHost.open(ctx, dataset, filter)
 }
@@ -110,8 +110,11 @@ func isAbsent(err error) bool {
 }
 
 func (h *host) open(ctx context.Context, dataset string, filter Filter) (*Device, error) {
-	if d, err := whileBusy(ctx, func() (*Device, error) { return h.openHinted(dataset) }); err == nil || errors.Is(err, ErrRestartSys) {
-		return d, err
+	if filter == nil || !h.isSuspended(poolOf(dataset)) {
+		d, err := whileBusy(ctx, func() (*Device, error) { return h.openHinted(dataset) })
+		if err == nil || errors.Is(err, ErrRestartSys) {
+			return d, err
+		}
 	}
 	links := h.links()
 	nodes, doubt := h.candidates(links)
@@ -124,8 +127,7 @@ func (h *host) open(ctx context.Context, dataset string, filter Filter) (*Device
 				doubt = cmp.Or(doubt, err)
 				continue
 			}
-		}
-		if pool := poolOf(links[node]); h.isSuspended(pool) {
+		} else if pool := poolOf(links[node]); h.isSuspended(pool) {
 			doubt = cmp.Or(doubt, fmt.Errorf("%s is linked to pool %s, which is suspended", node, pool))
 			continue
 		}

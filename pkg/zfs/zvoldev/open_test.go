@@ -159,6 +159,19 @@ func TestAFilterLimitsTheSearch(t *testing.T) {
 	}
 }
 
+// A drain releases each disk, also when its pool hangs.
+func TestAFilterOpensOnlyUsedZvolsOfASuspendedPool(t *testing.T) {
+	m := newMachine(t)
+	m.link("/dev/zvol/tank/a+b", "zd0")
+	m.write("/proc/spl/kstat/zfs/tank/state", "SUSPENDED\n")
+	if _, err := m.open(t.Context(), wanted, func(string) (bool, error) { return false, nil }); !errors.Is(err, ErrNoDevice) || len(m.opened) > 0 {
+		t.Errorf("got %v after opening %q", err, m.opened)
+	}
+	d, err := m.open(t.Context(), wanted, func(device string) (bool, error) { return device == "/dev/zd0", nil })
+	m.must(err)
+	m.must(d.Close())
+}
+
 func TestDatasetAtOpensOnlyWholeZvols(t *testing.T) {
 	m := newMachine(t)
 	m.link("/sys/dev/block/230:0", "zd0")
