@@ -35,7 +35,7 @@ func TestAnUpgradeReportsATargetOnTheWrongZvol(t *testing.T) {
 			upgrade()
 		}
 	}()
-	v, other := create(t, kinds[3], "misled").temporary(), create(t, kinds[3], "bystander").temporary()
+	other, v := create(t, kinds[3], "bystander").temporary(), create(t, kinds[3], "misled").temporary()
 	link, otherLink := realhost.Device(t, v.datasetName()), realhost.Device(t, other.datasetName())
 	right := must[string](t, "resolve")(filepath.EvalSymlinks(link))
 
@@ -53,10 +53,10 @@ func TestAnUpgradeReportsATargetOnTheWrongZvol(t *testing.T) {
 	upgrade()
 	conditions := inventory(t)[v.id].Conditions
 	if len(conditions) != 1 || conditions[0].Reason != report.WrongDisk || !strings.Contains(conditions[0].Message, other.datasetName()) {
-		t.Errorf("the conditions are %+v", conditions)
+		t.Fatalf("the conditions are %+v", conditions)
 	}
 	poll.Retry(t, "the problem", func() error {
-		out, err := host.Daemon.Command(deadline(t), "status")
+		out, err := host.Daemon.Command(deadline(t), "status", "-o", "wide")
 		if text := fmt.Sprint(out, err); !strings.Contains(text, "serves the zvol "+other.datasetName()) {
 			return errors.New(text)
 		}
