@@ -161,6 +161,11 @@ func (r *release) stage(content files) (nfpmfiles.Contents, error) {
 	for _, dir := range slices.Compact(dirs) {
 		list = append(list, &nfpmfiles.Content{Destination: dir, Type: nfpmfiles.TypeDir})
 	}
+	// This unit is always enabled, because it does nothing unless Tarn has isolated pods before the boot.
+	list = append(list, &nfpmfiles.Content{
+		Source: "../tarn-isolation.service", Destination: "/usr/lib/systemd/system/multi-user.target.wants/tarn-isolation.service",
+		Type: nfpmfiles.TypeSymlink, FileInfo: &nfpmfiles.ContentFileInfo{MTime: r.time},
+	})
 	for i, path := range content.names() {
 		entry := &nfpmfiles.Content{
 			Source: filepath.Join(r.work, fmt.Sprint("file-", i)), Destination: path,

@@ -34,7 +34,7 @@ func (d *daemon) startIsolation(background context.Context, n *node.Service, poo
 	servers := configuredServers(c)
 	table := isolate.Open(isolate.Config{
 		Driver: c.DriverName, Enabled: c.Isolation.Enabled, Allow: allow, AlwaysClosed: servers.AlwaysClosed,
-		NodeAddresses: id.Addresses, NodeNetworks: networks, RunDir: c.RunDir, Log: d.log,
+		NodeAddresses: id.Addresses, NodeNetworks: networks, RunDir: c.RunDir, StateDir: c.StateDir, Log: d.log,
 	})
 	if table == nil {
 		return nil

@@ -13,8 +13,8 @@ import (
 // directives lists the allowed names by section, from systemd.unit(5),
 // systemd.service(5) and systemd.exec(5). systemd ignores misspelled names.
 var directives = map[string]string{
-	"Unit": "Description Documentation After Before Wants StartLimitIntervalSec",
-	"Service": "Type Environment EnvironmentFile ExecStart Restart RestartSec KillMode TimeoutStopSec OOMScoreAdjust OOMPolicy " +
+	"Unit": "Description Documentation After Before Wants StartLimitIntervalSec ConditionPathExistsGlob RequiresMountsFor",
+	"Service": "Type Environment EnvironmentFile ExecStart Restart RestartSec KillMode RemainAfterExit TimeoutStartSec TimeoutStopSec OOMScoreAdjust OOMPolicy " +
 		"RuntimeDirectory RuntimeDirectoryMode RuntimeDirectoryPreserve StateDirectory StateDirectoryMode " +
 		"NoNewPrivileges LockPersonality MemoryDenyWriteExecute RestrictRealtime RestrictNamespaces RestrictSUIDSGID RestrictAddressFamilies " +
 		"SystemCallArchitectures SystemCallFilter SystemCallErrorNumber CapabilityBoundingSet LimitCORE " +
@@ -54,7 +54,7 @@ func unit(t *testing.T, name string) (list []setting) {
 	return list
 }
 
-var units = []string{"tarn.service", "tarn-kms.service", "tarn-sidecar@.service"}
+var units = []string{"tarn.service", "tarn-isolation.service", "tarn-kms.service", "tarn-sidecar@.service"}
 
 func TestUnitsSayOnlyWhatSystemdKnows(t *testing.T) {
 	for _, name := range units {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -77,8 +78,24 @@ func TestDaemonKeepsTheRulesUntilTheyAreDisabled(t *testing.T) {
 	stop()
 	wantClosed(t, pod, nfs, nfs6, "192.0.2.11:2049")
 
+	// A reboot clears the rules and the marker. tarn-isolation.service then runs before any pod.
+	boot := func() {
+		nft(t, node, "flush ruleset", networkPlugin)
+		must(t, os.RemoveAll(dir+"/tarn-pods-io.github.tarn-csi"))
+		wantOpen(t, pod, nfs)
+		realhost.Sh(t, "ip", "netns", "exec", node, "../../bin/tarn", "restore-isolation", dir)
+	}
+	before := nft(t, node, "list table inet tarn-pods-io.github.tarn-csi")
+	boot()
+	wantClosed(t, pod, nfs, nfs6, "192.0.2.11:2049")
+	if after := nft(t, node, "list table inet tarn-pods-io.github.tarn-csi"); after != before {
+		t.Errorf("the rules were\n%s\nand after a boot are\n%s", before, after)
+	}
+
 	stop = serve("")
 	wantOpen(t, pod, nfs, nfs6)
+	boot()
+	wantOpen(t, pod, nfs)
 	wantInCheck("WARN pod isolation disabled")
 	stop()
 }

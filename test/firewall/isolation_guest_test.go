@@ -74,7 +74,7 @@ func prefixes(texts ...string) (list []netip.Prefix) {
 func protect(t *testing.T, namespace string, cfg isolate.Config, s isolate.Servers) (repair func() bool) {
 	t.Helper()
 	log, lines := logtest.NewNullLogger()
-	cfg.RunDir, cfg.Log = t.TempDir(), log
+	cfg.RunDir, cfg.StateDir, cfg.Log = t.TempDir(), t.TempDir(), log
 	table := isolate.Open(cfg)
 	repair = func() bool {
 		lines.Reset()

@@ -272,6 +272,7 @@ switch-to-the-package() {
   [ "/proc/$(pid tarn)/exe" -ef /usr/local/bin/tarn ]
   rest
   [[ "/proc/$(pid tarn)/exe" -ef /usr/bin/tarn && -e /etc/systemd/system/multi-user.target.wants/tarn.service ]]
+  [ "$(systemctl show --value -p FragmentPath tarn-isolation)" -ef /usr/lib/systemd/system/multi-user.target.wants/tarn-isolation.service ]
   wait-for-tarn
   volumes-work
 }

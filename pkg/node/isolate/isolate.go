@@ -23,6 +23,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 )
@@ -55,7 +56,9 @@ type Config struct {
 	NodeNetworks  []netip.Prefix
 	// RunDir is a directory that a reboot clears.
 	RunDir string
-	Log    logrus.FieldLogger
+	// StateDir keeps the rules for Restore.
+	StateDir string
+	Log      logrus.FieldLogger
 }
 
 // State lists the gaps in a node's isolation.
@@ -107,13 +110,14 @@ func Open(cfg Config) *Table {
 }
 
 func remove(cfg Config) error {
-	if _, err := os.Stat(cfg.marker()); errors.Is(err, fs.ErrNotExist) {
+	isMissing := func(file string) bool { _, err := os.Stat(file); return errors.Is(err, fs.ErrNotExist) }
+	if isMissing(cfg.marker()) && isMissing(cfg.bootFile()) { // Restore creates no marker
 		return nil
 	}
 	if err := writeTable(tableName(cfg.Driver), nil); err != nil {
 		return err
 	}
-	return os.Remove(cfg.marker())
+	return errors.Join(atomicfile.Remove(cfg.bootFile()), atomicfile.Remove(cfg.marker()))
 }
 
 // State returns the result of the last Protect. It does not block.
@@ -233,8 +237,11 @@ func (t *Table) sync(p policy) error {
 	t.written, t.dump = p, found
 	if isSame {
 		t.cfg.Log.WithField("table", name).Warn("restored the rules that isolate pods")
-	} else {
-		t.cfg.Log.WithFields(logrus.Fields{"hosts": p.hosts, "ports": p.ports, "allow": p.allow}).Info("isolating pods")
+		return nil
+	}
+	t.cfg.Log.WithFields(logrus.Fields{"hosts": p.hosts, "ports": p.ports, "allow": p.allow}).Info("isolating pods")
+	if err := t.cfg.saveForBoot(p); err != nil {
+		t.cfg.Log.WithError(err).Error("cannot store the rules that isolate pods for the next boot")
 	}
 	return nil
 }
