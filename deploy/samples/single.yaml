@@ -128,6 +128,10 @@ events: true
 # with clones or holds are kept, together with the volume's dataset.
 deleteForeignSnapshots: false
 
+# Keep this host's users out of the directory of each parent dataset. Otherwise they
+# can remove the files of a volume with mode 0777.
+closeParents: false
+
 # The timeout of a call that changes a pool or kernel state: 1s to 1h.
 operationTimeout: 2m
 

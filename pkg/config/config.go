@@ -147,6 +147,8 @@ type Config struct {
 	// driver destroys such snapshots once their volume is deleted. Snapshots with clones or ZFS
 	// holds are never destroyed.
 	DeleteForeignSnapshots bool `yaml:"deleteForeignSnapshots"`
+	// CloseParents keeps the host's users out of each parent's directory, and so out of the volumes in it.
+	CloseParents bool `yaml:"closeParents"`
 	// ImportFrom lists the parent datasets of other CSI drivers whose volumes a cluster may import. It must never be among
 	// the shared settings, because a router could then reach datasets that this host has not offered.
 	ImportFrom []string `yaml:"importFrom"`

@@ -79,6 +79,8 @@ type Config struct {
 	// DeleteForeignSnapshots allows the driver to destroy snapshots that other tools created.
 	// The driver does so only if the volume has been deleted and nothing else depends on it.
 	DeleteForeignSnapshots bool
+	// CloseParent is that of pool.Options.
+	CloseParent func(dir string) error
 	// Operation is the timeout of a call that changes a pool or an export.
 	Operation time.Duration
 	// ReconcileInterval is the pause after a successful reconcile.
@@ -171,7 +173,7 @@ func (s *Service) newPools(heartbeat *op.Heartbeat) (*pool.Set, error) {
 	return pool.NewSet(cfg.Pools, pool.Options{
 		Driver: cfg.Driver, RetiredPools: cfg.RetiredPools, ZFS: cfg.ZFS, Host: cfg.Host, Movable: cfg.Movable, Replicates: cfg.Replicates,
 		Operation: cfg.Operation, LockDir: cfg.LockDir, Instance: cfg.Instance, Heartbeat: heartbeat, Log: cfg.Log,
-		MountsVolumes: slices.ContainsFunc(volume.Filesystem.Protocols(), isEnabled), CheckResize: cfg.Local.CheckResize,
+		MountsVolumes: slices.ContainsFunc(volume.Filesystem.Protocols(), isEnabled), CheckResize: cfg.Local.CheckResize, CloseParent: cfg.CloseParent,
 		// The publisher is built after the pools, so these functions look it up when they run.
 		OnOpen: func(ctx context.Context, p *pool.Pool, parent zfs.Dataset) {
 			s.publisher.AdmitMasterKey(ctx, p, parent)

@@ -51,7 +51,11 @@ func (p *Pool) claim(ctx context.Context) error {
 	p.cfg.OnOpen(ctx, p, d)
 	p.RecordUsage(d)
 	p.cacheInherited(d.Inherited())
-	return p.mountParent(ctx, d, d.Inherited().Mountpoint)
+	if err := p.mountParent(ctx, d, d.Inherited().Mountpoint); err != nil {
+		return err
+	}
+	p.closeParent(ctx)
+	return nil
 }
 
 // OpenFor opens the pool that contains the given volume. It is meant for one-off commands, and the

@@ -68,6 +68,10 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 	if err != nil {
 		return nil, err
 	}
+	var closeParent func(string) error
+	if c.CloseParents {
+		closeParent = zfs.CloseDirectory
+	}
 	volumes, err := controller.New(controller.Config{
 		Driver:            c.DriverName,
 		Pools:             pools,
@@ -93,6 +97,7 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 
 		DefaultProtocol:        volume.OptionalLast(c.Protocols)[0],
 		DeleteForeignSnapshots: c.DeleteForeignSnapshots,
+		CloseParent:            closeParent,
 		LockDir:                c.RunDir,
 		Log:                    log,
 	})

@@ -1,0 +1,42 @@
+package pool_test
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/test/inprocess/rig"
+)
+
+func TestAParentThatCannotBeClosedStillServes(t *testing.T) {
+	var closed []string
+	e := rig.New(t, func(c *controller.Config) {
+		c.CloseParent = func(dir string) error {
+			closed = append(closed, dir)
+			return errors.New("the pool is full")
+		}
+	})
+	e.MustPublish(rig.To(e.MustCreate(rig.Request("files", "nfs")), rig.NodeA))
+	rig.Must(t, e.Reconcile(t.Context()))
+	if dir, _, _ := e.Config.Host.MountedAt(t.Context(), rig.Parent); len(closed) < 2 || !slices.Equal(slices.Compact(closed), []string{dir}) {
+		t.Errorf("closed %q, want each reconcile to try %s", closed, dir)
+	}
+}
+
+func TestTheRootOfAZFSPoolStaysOpen(t *testing.T) {
+	e := rig.New(t)
+	e.Config.Pools = []pool.Config{{Name: "tank", Parent: zfs.PoolOf(rig.Parent), CHAP: volume.CHAPNone, Addresses: e.Config.Pools[0].Addresses}}
+	e.Config.CloseParent = func(dir string) error {
+		t.Errorf("%s is closed", dir)
+		return nil
+	}
+	e.Start()
+	rig.Must(t, e.Reconcile(t.Context()))
+	if _, isMounted, err := e.Config.Host.MountedAt(t.Context(), zfs.PoolOf(rig.Parent)); !isMounted {
+		t.Fatalf("the parent is not mounted: %v", err)
+	}
+}

@@ -1,0 +1,64 @@
+//go:build guest
+
+package e2e
+
+import (
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/tarn-csi/tarn/test/lab/realhost"
+)
+
+// A closed parent keeps the host's users out, and lets all pods in.
+func TestClosedParent(t *testing.T) {
+	parent := strings.TrimSpace(realhost.Sh(t, "zfs", "get", "-H", "-o", "value", "mountpoint", host.Pool.Parent()))
+	// The user starts in dir, because the test's own directories are private.
+	touchAsUser := func(dir, name string) error {
+		cmd := exec.CommandContext(deadline(t), "touch", "/proc/self/fd/3/"+name)
+		start := must[*os.File](t, "open the directory")(os.Open(dir))
+		defer start.Close()
+		cmd.ExtraFiles, cmd.SysProcAttr = []*os.File{start}, &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 1000, Gid: 1000}}
+		return cmd.Run()
+	}
+	newVolume := func(name, key, value string) *testVolume {
+		k := kinds[0]
+		k.parameters = maps.Clone(k.parameters)
+		k.parameters["mode"], k.parameters[key] = "0777", value
+		return create(t, k, name)
+	}
+	earlier := newVolume("closed-earlier", "squash", "none")
+	earlier.up()
+	if err := touchAsUser(parent, "closed-earlier/open"); err != nil {
+		t.Fatalf("a user cannot write below an open parent: %v", err)
+	}
+
+	file := filepath.Join(t.TempDir(), "tarn.yaml")
+	writeFile(t, file, "closeParents: true\n")
+	t.Cleanup(func() { realhost.Sh(t, "chown", "0:0", parent); realhost.Sh(t, "chmod", "755", parent) })
+	startPlugins(t, "--config", file) // restarts the daemon
+	if touchAsUser(parent, "closed-earlier/closed") == nil {
+		t.Error("a user of the host can write to a volume")
+	}
+	use := func(l *testVolume) {
+		if err := touchAsUser(l.target(), "pod"); err != nil {
+			t.Errorf("the pod of %s cannot write: %v", l.id, err)
+		}
+		l.down()
+	}
+	use(earlier)
+	for _, squash := range []string{"root", "all"} {
+		l := newVolume("closed-"+squash, "squash", squash)
+		l.up()
+		use(l)
+	}
+	local := newVolume("closed-local", "localAccess", "true")
+	if local.up(); !local.isLocal() {
+		t.Error("the volume uses the network")
+	}
+	use(local)
+}
