@@ -36,7 +36,7 @@ for administration. Run them as root, with the daemon's configuration.`,
 	addGroup(root, "Run", serveCommand(), kmsCommand(), protectCommand(), backupCommand(), poolCommand(), haCommand(), keys, adoptCommand())
 	addGroup(root, "Inspect", statusCommand(), describeCommand(), checkCommand(), volumesCommand(), snapshotsCommand(), topCommand(), directoryCommand(), reportCommand(), versionCommand())
 	addGroup(root, "Repair", rollbackCommand(), cloneCommand(), filesCommand(), trashCommand(), recoverCommand(), orphansCommand(), unpublishCommand())
-	root.AddCommand(manCommand(), remoteCommand(), restoreIsolationCommand(), takeoverCommand(), uiCommand())
+	root.AddCommand(manCommand(), remoteCommand(), restoreIsolationCommand(), sidecarTokenCommand(), takeoverCommand(), uiCommand())
 	root.SetVersionTemplate("tarn {{.Version}}\n")
 	help.Tarn.Describe(root)
 	explainUsage(root)

@@ -246,6 +246,7 @@ config: &config
     otlpEndpoint: {form: text, optional: true, match: '(?i)https?://[^\s/@?#]*:\d+/*', want: 'http://HOST:PORT or https://HOST:PORT'}
     events: *bool
     deleteForeignSnapshots: *bool
+    closeParents: *bool
     importFrom: {form: list, split: true, item: {form: text, match: '[A-Za-z][A-Za-z0-9_.:-]*(/[A-Za-z0-9_.:][A-Za-z0-9_.:-]*)*/*', want: 'the name of a dataset, such as tank/k8s'}}
     operationTimeout: {form: duration, min: 1, max: 3600, want: a duration from 1s to 1h}
     reconcileInterval: {form: duration, min: 1, max: 86400, want: a duration from 1s to 24h}
@@ -462,6 +463,8 @@ defaults:
     omitsUnused: true
     checksNetwork: true
     needsInstallation: true
+    closesParents: true
+    separatesSidecars: true
     # These follow from the footprint in docs/performance.md. The sidecars of a pod share one value, so it covers their average.
     requests:
       controller: {resources: {cpu: 35m, memory: 64Mi}, sidecarResources: {cpu: 3m, memory: 48Mi}}

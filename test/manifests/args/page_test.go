@@ -51,7 +51,8 @@ func variants(t *testing.T) (list []variant) {
 	for layout, more := range map[string]string{
 		"": ofPod, "directory: {servers: 192.0.2.10}\ncontrollerConfig: {replication: {hosts: 192.0.2.11}}\n": ofPod,
 		routed(tankPool): ofPod, listed(innerHost, outsider): ofPod, listed(innerHost) + "router: {hostNetwork: true}\n": ofPod,
-		listed(outsider): capacity, outside + "portalHints: 192.0.2.10\n": "", outside + routed(tankPool): capacity,
+		listed(innerHost) + "defaults: 0.6\n": capacity,
+		listed(outsider):                      capacity, outside + "portalHints: 192.0.2.10\n": "", outside + routed(tankPool): capacity,
 	} {
 		for text, kubernetes := range map[string]string{layout: render.Newest, layout + features + more: "v1.29.0"} {
 			values, err := render.ParseValues(withPool(text))
@@ -167,8 +168,9 @@ func resourcesOf(rule map[string]any) (list []string) {
 func (v variant) descriptions(account string) (list []string) {
 	isController, isRouter := account == "controller", account == "router"
 	for text, applies := range map[string]bool{
-		"Sidecars": isRouter || isController && !v.hasRouter, "Sidecars of `csi-0.2`": isController && strings.HasPrefix(v.name, "csi-0.2"),
-		"Controller": isController, "Controller without `hosts`": isController && !v.hasHosts, "Controller without a router": isController && !v.hasRouter,
+		"Sidecars": isRouter || account == "sidecars" || isController && !v.hasRouter, "Separate sidecars": account == "sidecars",
+		"Sidecars of `csi-0.2`": isController && strings.HasPrefix(v.name, "csi-0.2"),
+		"Controller":            isController, "Controller without `hosts`": isController && !v.hasHosts, "Controller without a router": isController && !v.hasRouter,
 		"Router": isRouter, "Router with `hosts`": isRouter && v.hasHosts,
 	} {
 		if applies {

@@ -146,6 +146,7 @@ var settings = map[string]forms{
 	"keyService: {%s}":           {`port: "19806"|port: 0|configMap: a, nodeAccount: b|dir: /a|addresses: 192.0.2.1`, `port: 99999|configMap: ""|nodeAccount: a b|dir: a|addresses: a/b`},
 	"nodeKeyFile: %s":            paths,
 	"deleteForeignSnapshots: %s": booleans,
+	"closeParents: %s":           booleans,
 	"mode: %s":                   {`Controller`, `both`},
 	"nodeName: %s":               {`Worker-1.lan`, `a_b|a..b`},
 	"nodeAddresses: %s":          {`192.0.2.21`, `worker`},

@@ -6,6 +6,7 @@
 {{- range $values.storageClasses }}
   {{- if has .name (get $defaults "classes" | default list) }}{{ include "tarn.classes.addParameters" (list . $defaults.parameters "" (last $)) }}{{ end }}
 {{- end }}
+{{- range list "closesParents" "separatesSidecars" }}{{ $_ := set $values . (get $defaults . | default false) }}{{ end }}
 {{- $omitsUnused := get $defaults "omitsUnused" }}
 {{- if eq (toString $values.router.replicas) "" }}
   {{- $hasOneNode := eq (len $values.router.nodeNames) 1 }}

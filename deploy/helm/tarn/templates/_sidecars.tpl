@@ -1,8 +1,23 @@
 {{/* The sidecars of the controller service run in the router's pod, or else in the controller's pod. */}}
 
-{{/* tarn.sidecars.account prints the name of their service account. */}}
+{{/* tarn.sidecars.account prints the name of their pod's service account. */}}
 {{- define "tarn.sidecars.account" -}}
 tarn-{{ ternary "router" "controller" .Values.router.enabled }}{{ .Values.nameSuffix }}
+{{- end }}
+
+{{/* tarn.sidecars.ownAccount takes .Values. It prints the name of the account that only the sidecars of a router use, or nothing. */}}
+{{- define "tarn.sidecars.ownAccount" -}}
+{{ if and .router.enabled (get . "separatesSidecars") }}tarn-sidecars{{ .nameSuffix }}{{ end }}
+{{- end }}
+
+{{/* tarn.sidecars.subjects renders the subjects of a role that the sidecars need. */}}
+{{- define "tarn.sidecars.subjects" -}}
+subjects:
+{{- range compact (list (include "tarn.sidecars.account" .) (include "tarn.sidecars.ownAccount" .Values)) }}
+- kind: ServiceAccount
+  name: {{ . }}
+  namespace: {{ $.Release.Namespace | quote }}
+{{- end }}
 {{- end }}
 
 {{/* tarn.sidecars renders the containers. Their timeout exceeds operationTimeout (2 min), so they wait for a result instead of retrying. */}}
@@ -57,4 +72,8 @@ tarn-{{ ternary "router" "controller" .Values.router.enabled }}{{ .Values.nameSu
   resources: {{- toYaml (ternary $values.router $values.controller $values.router.enabled).sidecarResources | nindent 4 }}
   volumeMounts:
   - {name: socket, mountPath: /csi}
+  {{- if include "tarn.sidecars.ownAccount" $values }}
+  # Kubernetes does not mount the pod's token into a container that uses this path.
+  - {name: sidecar-token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+  {{- end }}
 {{- end }}

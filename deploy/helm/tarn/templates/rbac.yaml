@@ -61,10 +61,7 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: tarn-controller{{ .Values.nameSuffix }}
-subjects:
-- kind: ServiceAccount
-  name: {{ include "tarn.sidecars.account" . }}
-  namespace: {{ .Release.Namespace | quote }}
+{{ include "tarn.sidecars.subjects" . }}
 ---
 # tarn keeps the rebind annotation of a deleted claim in a Lease, until the next claim has used it.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -133,10 +130,7 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: tarn-snapshots{{ .Values.nameSuffix }}
-subjects:
-- kind: ServiceAccount
-  name: {{ include "tarn.sidecars.account" . }}
-  namespace: {{ .Release.Namespace | quote }}
+{{ include "tarn.sidecars.subjects" . }}
 {{- end }}
 {{- if and .Values.csiDriver.storageCapacity (not .Values.router.enabled) }}
 ---
@@ -193,9 +187,6 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: tarn-chap{{ .Values.nameSuffix }}
-subjects:
-- kind: ServiceAccount
-  name: {{ include "tarn.sidecars.account" . }}
-  namespace: {{ .Release.Namespace | quote }}
+{{ include "tarn.sidecars.subjects" . }}
 {{- end }}
 {{- end }}

@@ -3,6 +3,7 @@
 {{- if .Values.router.enabled }}
 {{- $router := .Values.router }}
 {{- $servesKeys := include "tarn.router.servesKeys" . }}
+{{- $sidecarAccount := include "tarn.sidecars.ownAccount" .Values }}
 {{- $service := print "router-keys" .Values.nameSuffix }}
 {{- $selector := set (include "tarn.selector" . | fromYaml) "app.kubernetes.io/component" "router" | toJson }}
 apiVersion: v1
@@ -56,6 +57,16 @@ spec:
       securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
       # Longer than the 30 s that tarn waits for calls.
       terminationGracePeriodSeconds: 45
+      {{- if $sidecarAccount }}
+      initContainers:
+      - name: sidecar-token
+        {{- include "tarn.imageFields" . | nindent 8 }}
+        args: [sidecar-token, {{ $sidecarAccount }}, /sidecar-token]
+        securityContext: {{- include "tarn.router.unprivileged" .Values | nindent 10 }}
+        resources: {{- toYaml $router.resources | nindent 10 }}
+        volumeMounts:
+        - {name: sidecar-token, mountPath: /sidecar-token}
+      {{- end }}
       containers:
       - name: tarn
         {{- include "tarn.imageFields" . | nindent 8 }}
@@ -99,6 +110,10 @@ spec:
         - name: TARN_KEY_SERVICE_ADDRESS
           value: {{ join "," $router.keyServiceAddresses | default (printf "$(%s_SERVICE_HOST)" (upper $service | replace "-" "_")) | quote }}
         {{- end }}
+        {{- if $sidecarAccount }}
+        - {name: SIDECAR_ACCOUNT, value: {{ $sidecarAccount }} }
+        - {name: SIDECAR_TOKEN_DIR, value: /sidecar-token}
+        {{- end }}
         {{- if .Values.metrics.enabled }}
         - {name: TARN_HTTP_ADDRESS, value: ":{{ .Values.ports.routerMetrics }}"}
         {{- end }}
@@ -124,6 +139,9 @@ spec:
         {{- if .Values.hosts }}
         - {name: state, mountPath: /state}
         {{- end }}
+        {{- if $sidecarAccount }}
+        - {name: sidecar-token, mountPath: /sidecar-token}
+        {{- end }}
       {{- include "tarn.sidecars" . | nindent 6 }}
       volumes:
       - name: socket
@@ -137,6 +155,10 @@ spec:
       {{- if .Values.hosts }}
       # The router's private key never reaches a disk.
       - name: state
+        emptyDir: {medium: Memory}
+      {{- end }}
+      {{- if $sidecarAccount }}
+      - name: sidecar-token
         emptyDir: {medium: Memory}
       {{- end }}
 {{- if $servesKeys }}

@@ -1,0 +1,28 @@
+package main
+
+import (
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tarn-csi/tarn/pkg/base/version"
+	"github.com/tarn-csi/tarn/pkg/kube"
+)
+
+// sidecarTokenCommand returns the hidden command of a router's init container. The sidecars exit without a
+// token, so the first one must exist before they start. The router then renews it.
+func sidecarTokenCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:    "sidecar-token ACCOUNT DIRECTORY",
+		Short:  "Store a token of the sidecars' service account",
+		Hidden: true,
+		Args:   cobra.ExactArgs(2),
+		RunE: func(c *cobra.Command, args []string) error {
+			own, err := kube.OpenPodAccount()
+			if own == nil {
+				return errors.Join(err, errors.New("cannot reach the Kubernetes API: mount the pod's service account"))
+			}
+			return kube.SidecarToken{API: kube.NewClient(own, "tarn/"+version.Version), Account: args[0], Dir: args[1]}.Write(c.Context())
+		},
+	}
+}
