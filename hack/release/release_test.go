@@ -54,6 +54,12 @@ func TestRelease(t *testing.T) {
 			t.Errorf("the resource agent cannot run the package's program: %v, %v", info, err)
 		}
 	})
+	t.Run("isolation", func(t *testing.T) {
+		unit := mustRead(t, unpacked+"/usr/lib/systemd/system/multi-user.target.wants/tarn-isolation.service")
+		if !strings.Contains(unit, "ExecStart="+program+" restore-isolation ") {
+			t.Errorf("a boot does not run the package's program:\n%s", unit)
+		}
+	})
 	t.Run("links", func(t *testing.T) { checkLinks(t, unpacked+docDir) })
 	t.Run("licenses", func(t *testing.T) { checkLicenses(t, prefix) })
 	t.Run("notices", func(t *testing.T) {
