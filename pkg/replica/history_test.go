@@ -91,6 +91,9 @@ func playHistory(a, b *host, seed uint64, rounds int, fill func(*host) func()) {
 		for range 4 {
 			h.act(names[h.random.IntN(len(names))])
 		}
+		if h.random.IntN(3) == 0 {
+			h.shed()
+		}
 		h.disturbedRound()
 	}
 	if h.random.IntN(2) == 0 {
@@ -168,6 +171,17 @@ func (h *history) round() error {
 		}
 	}
 	return err
+}
+
+// shed lets the active pool fill up while its standby is down.
+func (h *history) shed() {
+	h.a.t.Log("a full pool")
+	h.a.loseStandby()
+	defer h.b.start()
+	h.a.must(h.a.checkSpace(critical))
+	if names := h.a.roundSnapshots(minHeldBytes); len(names) > 0 {
+		h.a.t.Errorf("the full pool keeps %q", names)
+	}
 }
 
 func (h *history) disturbedRound() {

@@ -61,6 +61,10 @@ type host struct {
 	reimports, changesLeft atomic.Int64
 	// purpose is the room.Purpose of the last round.
 	purpose atomic.Int64
+	// pressure is nil if the pool has its headroom.
+	pressure atomic.Pointer[room.Pressure]
+	// hidesBookmarks lists the pool as version 0.5.0 does.
+	hidesBookmarks bool
 	// stop ends the daemon.
 	stop func()
 

@@ -61,6 +61,8 @@ func (p *Pool) Migrate(ctx context.Context, r MigrateRequest, report func(Progre
 	}
 	m := migration{p, host, r.MaxPause, report}
 	if !r.DryRun {
+		p.migrations.Add(1)
+		defer p.migrations.Add(-1)
 		unlock, err := p.lockSending(ctx)
 		if err != nil {
 			return Survey{}, err

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -21,6 +22,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/replica/manifest"
 	"github.com/tarn-csi/tarn/pkg/replica/receive"
 	"github.com/tarn-csi/tarn/pkg/replica/send"
+	"github.com/tarn-csi/tarn/pkg/replica/shed"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -51,6 +53,17 @@ type Pool struct {
 	// slowCalls has the context.CancelCauseFunc of each call of changeSlowly.
 	slowCalls sync.Map
 	memory    receive.Memory
+
+	// hasRounds is true for an active copy that may have snapshots of rounds.
+	hasRounds atomic.Bool
+	// isStandbyDown is true if the last round could not begin.
+	isStandbyDown atomic.Bool
+	// migrations counts the calls of Migrate that hold sending, or wait for it.
+	migrations atomic.Int32
+	// endRound ends the last standing round.
+	endRound atomic.Pointer[context.CancelCauseFunc]
+	// pace belongs to CheckSpace.
+	pace shed.Pace
 
 	mu       sync.Mutex
 	incoming *incomingRound

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -136,7 +137,11 @@ func (p *Pool) syncWith(ctx context.Context, resend string) error {
 		return err
 	}
 	defer unlock()
-	err = p.sync(ctx, host, resend)
+	ctx, end := p.interruptible(ctx)
+	defer end()
+	if err = p.sync(ctx, host, resend); err != nil && fault.Kind(context.Cause(ctx)) == fault.Exhausted {
+		err = context.Cause(ctx)
+	}
 	p.updateStatus(func(s *report.Replica) {
 		if s.Problem = ""; err != nil {
 			s.Problem = err.Error()
@@ -147,6 +152,9 @@ func (p *Pool) syncWith(ctx context.Context, resend string) error {
 
 func (p *Pool) sync(ctx context.Context, host netip.AddrPort, resend string) error {
 	k, err := p.connect(ctx, host)
+	if ctx.Err() == nil {
+		p.isStandbyDown.Store(err != nil)
+	}
 	if err != nil {
 		return err
 	}
@@ -166,12 +174,13 @@ func (p *Pool) sync(ctx context.Context, host netip.AddrPort, resend string) err
 			return p.notActiveError()
 		}
 		role := l.role
-		role.Synced, role.Host = result.Taken, host.Addr().String()
+		role.Synced, role.Host, role.Shed = result.Taken, host.Addr().String(), time.Time{}
 		return p.store(ctx, l, role)
 	})
 }
 
-// Forget destroys the snapshots that the active copy keeps for other hosts, and returns their number.
+// Forget destroys the snapshots that the active copy keeps for other hosts, and returns their number. It also destroys
+// their bookmarks.
 func (p *Pool) Forget(ctx context.Context) (count int, err error) {
 	unlock, err := p.lockSending(ctx)
 	if err != nil {
@@ -193,8 +202,8 @@ func (p *Pool) Forget(ctx context.Context) (count int, err error) {
 		}
 		count = len(names)
 		role := l.role
-		role.IsAlone = !p.standbyOf(role).IsValid()
-		return cmp.Or(err, p.store(ctx, l, role), p.Measure(ctx))
+		role.IsAlone, role.Shed = !p.standbyOf(role).IsValid(), time.Time{}
+		return cmp.Or(err, p.sender.DestroyBookmarks(ctx, tree.RoundBookmarks()), p.store(ctx, l, role), p.Measure(ctx))
 	})
 	return count, err
 }

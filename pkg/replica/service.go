@@ -4,7 +4,7 @@
 // demotes the old copy on disk before it activates the new one. A promotion starts a new generation, and
 // a host demotes its copy when it learns of that. There is no election: only commands activate a copy.
 //
-// The packages send and receive copy the data, and peer connects the hosts.
+// The packages send and receive copy the data, shed frees the space of their snapshots, and peer connects the hosts.
 package replica
 
 import (
@@ -25,6 +25,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/replica/peer"
 	"github.com/tarn-csi/tarn/pkg/replica/receive"
 	"github.com/tarn-csi/tarn/pkg/replica/send"
+	"github.com/tarn-csi/tarn/pkg/replica/shed"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -33,6 +34,7 @@ import (
 type ZFS interface {
 	send.ZFS
 	receive.ZFS
+	shed.ZFS
 	PoolProperty(ctx context.Context, dataset, property string) (string, error)
 	Mounts(ctx context.Context) (map[string]string, error)
 }
@@ -62,6 +64,8 @@ type Served interface {
 	// WithRoom calls write, which takes about the given bytes, or an unknown number for zero. It refuses or stops write
 	// with fault.Exhausted before the volumes that this host serves run out of space.
 	WithRoom(ctx context.Context, bytes int64, write func(context.Context) error) error
+	// Pressure lets the trash evict, and returns the space that the pool still lacks.
+	Pressure(ctx context.Context) (room.Pressure, error)
 	// WhileDrained calls fn while the nodes hold their I/O and nothing is exported.
 	WhileDrained(ctx context.Context, progress func(string), fn func(context.Context) error) error
 	// Withdraw removes the exports and mounts of a standby.
@@ -159,7 +163,7 @@ func (s *Service) Measure(ctx context.Context) (err error) {
 	return err
 }
 
-// Run keeps the standing copies current, and watches for promotions, until ctx ends. It calls started once
+// Run keeps the standing copies current, and watches for promotions and full pools, until ctx ends. It calls started once
 // each pool has been compared with the other hosts, or after startTimeout. Serve no pool before that.
 func (s *Service) Run(ctx context.Context, started func()) {
 	var loops, checks sync.WaitGroup
@@ -173,6 +177,7 @@ func (s *Service) Run(ctx context.Context, started func()) {
 	checks.Wait()
 	started()
 	for _, p := range s.pools {
+		loops.Go(func() { p.watchSpace(ctx) })
 		if p.Standby.IsValid() || p.IsStandbyHost {
 			loops.Go(func() { p.keepStandby(ctx) })
 		}

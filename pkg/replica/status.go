@@ -26,6 +26,7 @@ const (
 	ofConflicts concernKind = iota
 	ofRole
 	ofDatasets
+	ofSpace
 	// ofStandby is for the concerns that the standby has returned with the last round.
 	ofStandby
 	concernKinds
@@ -79,6 +80,8 @@ func (p *Pool) show(l local) {
 			clear(p.concerns[:])
 		}
 	})
+	p.hasRounds.Store(l.isActive() && l.role.ID != "" && !l.role.IsAlone)
+	p.showShed(l)
 	if hadCopy := l.role.Term > 0 || !l.role.Synced.IsZero(); l.isActive() && !standby.IsValid() && (hadCopy || p.IsStandbyHost) && !l.role.IsAlone {
 		p.setConcerns(ofRole, fmt.Sprintf("pool %s has no standby: set replication.standby.host to another host, or confirm this with `tarn pool forget %[1]s`", p.Name))
 	} else {

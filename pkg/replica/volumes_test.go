@@ -137,6 +137,12 @@ func (h *host) lose(name string) {
 func (h *host) rollBack(snapshot string) {
 	name, _, _ := zfs.CutSnapshot(snapshot)
 	h.destroyAfter(name, manifest.GUID(h.get(snapshot)))
+	e := h.tree().Find(name)
+	for _, b := range e.Bookmarks {
+		if b.Bytes("createtxg") > e.Snapshots[len(e.Snapshots)-1].Bytes("createtxg") {
+			h.must(h.DestroyBookmark(h.t.Context(), h.child(name), manifest.ShortName(b)))
+		}
+	}
 	h.must(h.Rollback(h.t.Context(), h.child(snapshot)))
 }
 
@@ -146,7 +152,7 @@ func (h *host) tree() manifest.Tree {
 	return manifest.NewTree(h.parent, list)
 }
 
-// describe returns what must be equal on both hosts. It fails if a volume keeps old snapshots of rounds.
+// describe returns what must be equal on both hosts. It fails if a volume keeps old snapshots or bookmarks of rounds.
 func (h *host) describe() string {
 	var lines []string
 	for _, e := range h.tree() {
@@ -162,6 +168,9 @@ func (h *host) describe() string {
 		}
 		if rounds := (manifest.Tree{e}).RoundSnapshots(""); len(rounds) > 1 {
 			h.t.Fatalf("snapshots pile up: %q", manifest.Names(rounds))
+		}
+		if len(e.Bookmarks) > 0 {
+			h.t.Fatalf("bookmarks are left: %q", manifest.Names(e.Bookmarks))
 		}
 		lines = append(lines, line)
 	}

@@ -19,7 +19,12 @@ import (
 const eachProgram = `local argv = (...).argv
 local failed = {}
 for i = 2, #argv do
-	local errno = zfs.sync[argv[1]](argv[i])
+	local errno
+	if argv[1] == "bookmark" then
+		errno = zfs.sync.bookmark(argv[i], (string.gsub(argv[i], "@", "#")))
+	else
+		errno = zfs.sync[argv[1]](argv[i])
+	end
 	if errno ~= 0 then
 		failed[argv[i]] = errno
 	end
@@ -40,6 +45,12 @@ func (c *Client) SnapshotEach(ctx context.Context, snapshots []string) (map[stri
 // DestroyEach destroys snapshots of any datasets of one pool, and returns the failures by name.
 func (c *Client) DestroyEach(ctx context.Context, snapshots []string) (map[string]error, error) {
 	return c.forEach(ctx, "destroy", snapshots)
+}
+
+// BookmarkEach gives snapshots of one pool a bookmark with their own short name, and returns the failures by snapshot.
+// Failures include ErrNoSpace, ErrExists and ErrNotExist.
+func (c *Client) BookmarkEach(ctx context.Context, snapshots []string) (map[string]error, error) {
+	return c.forEach(ctx, "bookmark", snapshots)
 }
 
 func (c *Client) forEach(ctx context.Context, function string, snapshots []string) (map[string]error, error) {
@@ -72,4 +83,4 @@ func (c *Client) forEach(ctx context.Context, function string, snapshots []strin
 	return failures, nil
 }
 
-var programErrors = map[unix.Errno]error{unix.ENOENT: ErrNotExist, unix.ENOSPC: ErrNoSpace, unix.EDQUOT: ErrNoSpace, unix.EBUSY: ErrBusy}
+var programErrors = map[unix.Errno]error{unix.ENOENT: ErrNotExist, unix.ENOSPC: ErrNoSpace, unix.EDQUOT: ErrNoSpace, unix.EBUSY: ErrBusy, unix.EEXIST: ErrExists}

@@ -34,7 +34,7 @@ const pipeBytes = 1 << 20
 
 // SendSpec describes a stream without properties.
 type SendSpec struct {
-	// From is an earlier snapshot or the origin of a clone. If it is empty, the stream is a full one.
+	// From is an earlier snapshot, its bookmark, or the origin of a clone. If it is empty, the stream is a full one.
 	From, Snapshot string
 	// IsRaw sends encrypted data as it is on disk.
 	IsRaw bool

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -17,15 +18,14 @@ func (c *Client) Descendants(ctx context.Context, parent string) ([]Dataset, err
 	return slices.DeleteFunc(list, func(d Dataset) bool { return d.Name == parent }), err
 }
 
-// Tree lists all datasets and snapshots below parent, oldest first. Each has its own properties and those
+// Tree lists all datasets, snapshots and bookmarks below parent, oldest first. Each has its own properties and those
 // that describe its streams. Tree runs two commands, and omits a volume that is renamed between them.
 func (c *Client) Tree(ctx context.Context, parent string) ([]Dataset, error) {
-	scope := []string{"-r", "-t", "filesystem,volume,snapshot"}
-	list, err := c.get(ctx, query{names: []string{parent}, scope: scope, properties: treeProperties})
+	list, err := c.get(ctx, query{names: []string{parent}, scope: []string{"-r", "-t", "all"}, properties: treeProperties})
 	if err != nil {
 		return nil, err
 	}
-	second, err := c.listOwn(ctx, parent, scope...)
+	second, err := c.listOwn(ctx, parent, "-r", "-t", "filesystem,volume,snapshot")
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (c *Client) Tree(ctx context.Context, parent string) ([]Dataset, error) {
 	list = slices.DeleteFunc(filterBelow(list, parent), func(d Dataset) bool {
 		before, _ := d.Own(volume.PropUUID)
 		after, _ := own[d.Name].Own(volume.PropUUID)
-		return d.Name == parent || before != after
+		return d.Name == parent || strings.HasPrefix(d.Name, parent+"#") || before != after
 	})
 	for _, d := range list {
 		maps.Copy(d.properties, own[d.Name].properties)
@@ -44,6 +44,9 @@ func (c *Client) Tree(ctx context.Context, parent string) ([]Dataset, error) {
 	SortByCreation(list)
 	return list, nil
 }
+
+// CutBookmark splits the full name of a bookmark.
+func CutBookmark(full string) (dataset, name string, isBookmark bool) { return strings.Cut(full, "#") }
 
 // ResumeToken returns the token of an interrupted receive, or "".
 func (d Dataset) ResumeToken() string {

@@ -70,7 +70,7 @@ var layers = [][]string{
 	{"pkg/backup/catalog"},
 	{"pkg/lineage"},
 	{"pkg/ephemeral", "pkg/replica", "pkg/replica/served"},
-	{"pkg/replica/fit", "pkg/replica/peer", "pkg/replica/receive", "pkg/replica/send"},
+	{"pkg/replica/fit", "pkg/replica/peer", "pkg/replica/receive", "pkg/replica/send", "pkg/replica/shed"},
 	{"pkg/replica/manifest"},
 	{"pkg/controller", "pkg/node/follow", "pkg/node"},
 	{"pkg/node/isolate", "pkg/node/paths", "pkg/node/ready", "pkg/node/reconnect", "pkg/node/subscribe", "pkg/node/sweep", "pkg/node/trim", "pkg/node/tune"},

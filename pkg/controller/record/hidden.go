@@ -37,6 +37,9 @@ func IsForeignSnapshot(d zfs.Dataset) bool {
 // IsRoundSnapshot reports whether a full name is that of a round's snapshot.
 func IsRoundSnapshot(full string) bool { return strings.Contains(full, "@"+RoundPrefix) }
 
+// IsRoundBookmark reports whether a full name is that of the bookmark of a round's snapshot.
+func IsRoundBookmark(full string) bool { return strings.Contains(full, "#"+RoundPrefix) }
+
 // IsBackupSnapshot reports whether a full name is that of a backup's temporary snapshot.
 func IsBackupSnapshot(full string) bool { return strings.Contains(full, "@"+BackupPrefix) }
 

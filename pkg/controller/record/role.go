@@ -39,6 +39,8 @@ type Role struct {
 	Mountpoint string `json:"mountpoint,omitempty"`
 	// Synced is the start of the last complete round. An active pool counts only the rounds to its standing copy.
 	Synced time.Time `json:"synced,omitzero"`
+	// Shed is the time at which a full pool first gave up snapshots of rounds. A complete round to the standby clears it.
+	Shed time.Time `json:"shed,omitzero"`
 	// FinalRound names the last round of a migration. A standby accepts only the handover of that round.
 	FinalRound string `json:"finalRound,omitempty"`
 	// HasDiverged is true while a standby may have data that the active pool lacks.

@@ -7,7 +7,8 @@
 //   - [Guard.AdmitSnapshots] returns the [Permit] for Tarn's own snapshots. [Guard.WatchSnapshot] limits a temporary one.
 //   - [Guard.CheckKeep] covers a volume that is about to enter the trash.
 //
-// A rule in test/layout rejects code that takes space in any other way. The [Trash] gives space back.
+// A rule in test/layout rejects code that takes space in any other way. The [Trash] gives space back first, and
+// [Guard.Pressure] reports what is still missing.
 //
 // A lease polls the free space, and stops its job at half of the headroom. When jobs in IncomingDir could reach that,
 // a quota on that dataset also stops those that outrun the polls.

@@ -21,6 +21,8 @@ type Trash interface {
 	// Evict frees the bytes that shortfall returns, and reports whether it did. It evicts nothing if that would not
 	// suffice, and never a volume with rebind. It calls shortfall while no other eviction runs.
 	Evict(ctx context.Context, p *pool.Pool, shortfall func(context.Context) (int64, error)) (bool, error)
+	// CheckHeadroom evicts whatever gives the pool its headroom back, or else its floor.
+	CheckHeadroom(ctx context.Context, p *pool.Pool) error
 }
 
 // SetTrash completes a new Guard. The trash is built second, because it takes space too.

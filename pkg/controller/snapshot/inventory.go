@@ -95,6 +95,9 @@ func kindOf(d zfs.Dataset) string {
 	if strings.HasSuffix(d.Name, "#"+record.BackupBookmark) || strings.HasSuffix(d.Name, "#"+record.RestoredBookmark) {
 		return report.KindBackup
 	}
+	if record.IsRoundBookmark(d.Name) {
+		return report.KindRound
+	}
 	if !isSnapshot {
 		return report.KindBookmark
 	}

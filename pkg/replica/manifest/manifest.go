@@ -59,7 +59,7 @@ const (
 	ParentKey Encryption = "parent"
 )
 
-// Snapshot is a snapshot of Tarn, or the origin of a clone.
+// Snapshot is a snapshot of Tarn, or the origin of a clone. The sender may have only the bookmark of an earlier round.
 type Snapshot struct {
 	GUID string `json:"guid"`
 	Name string `json:"name"`

@@ -19,6 +19,8 @@ type Entry struct {
 	Path string
 	// Snapshots are sorted oldest first.
 	Snapshots []zfs.Dataset
+	// Bookmarks has only those of rounds.
+	Bookmarks []zfs.Dataset
 	// Origin is the dataset of which this one is a clone, and OriginGUID is the cloned snapshot. Both are
 	// unset if that dataset is outside the parent.
 	Origin     *Entry
@@ -31,10 +33,16 @@ func GUID(d zfs.Dataset) string {
 	return guid
 }
 
-// ShortName returns the name of a snapshot without its dataset.
+// ShortName returns the name of a snapshot or bookmark without its dataset.
 func ShortName(snapshot zfs.Dataset) string {
-	_, name, _ := zfs.CutSnapshot(snapshot.Name)
+	_, name := Split(snapshot)
 	return name
+}
+
+// Split returns the dataset and the short name of a snapshot or bookmark.
+func Split(snapshot zfs.Dataset) (dataset, name string) {
+	dataset, name, _ = zfs.CutSnapshot(strings.Replace(snapshot.Name, "#", "@", 1))
+	return dataset, name
 }
 
 // NewTree groups a listing that is sorted oldest first.
@@ -42,7 +50,7 @@ func NewTree(parent string, list []zfs.Dataset) Tree {
 	var tree Tree
 	byName, guids := map[string]*Entry{}, map[string]string{}
 	for _, d := range list {
-		if !d.Snapshot() {
+		if _, _, isBookmark := zfs.CutBookmark(d.Name); !isBookmark && !d.Snapshot() {
 			byName[d.Name] = &Entry{Dataset: d, Path: strings.TrimPrefix(d.Name, parent+"/")}
 			tree = append(tree, byName[d.Name])
 		}
@@ -50,6 +58,9 @@ func NewTree(parent string, list []zfs.Dataset) Tree {
 	for _, d := range list {
 		if of, _, isSnapshot := zfs.CutSnapshot(d.Name); isSnapshot && byName[of] != nil {
 			byName[of].Snapshots, guids[d.Name] = append(byName[of].Snapshots, d), GUID(d)
+		}
+		if of, _, _ := zfs.CutBookmark(d.Name); record.IsRoundBookmark(d.Name) && byName[of] != nil {
+			byName[of].Bookmarks = append(byName[of].Bookmarks, d)
 		}
 	}
 	for _, e := range tree {

@@ -13,8 +13,8 @@ import (
 
 // This file removes what backups have left in a copy while it was active. Rounds send none of it.
 
-// DropBackups destroys the temporary datasets, the snapshots and the bookmarks of backups. Rounds
-// work without it, because they remove each leftover that is in their way.
+// DropBackups destroys the temporary datasets, the snapshots and the bookmarks of backups, and the bookmarks of rounds.
+// Rounds work without it, because they remove each leftover that is in their way.
 func (c Copy) DropBackups(ctx context.Context) error {
 	history, err := c.ZFS.History(ctx, c.Parent)
 	if err != nil {
@@ -26,8 +26,8 @@ func (c Copy) DropBackups(ctx context.Context) error {
 		_, err = c.apply(ctx, c.removeScratch)
 	}
 	return errors.Join(err, forEach(history, func(d zfs.Dataset) error {
-		if dataset, isOurs := strings.CutSuffix(d.Name, "#"+record.BackupBookmark); isOurs {
-			return c.ZFS.DestroyBookmark(ctx, dataset, record.BackupBookmark)
+		if dataset, name, _ := zfs.CutBookmark(d.Name); name == record.BackupBookmark || record.IsRoundBookmark(d.Name) {
+			return c.ZFS.DestroyBookmark(ctx, dataset, name)
 		}
 		return nil
 	}))
@@ -53,8 +53,13 @@ func (c Copy) removeScratch(ctx context.Context, l listing) (changed bool, err e
 }
 
 // rollBackTo rolls a dataset back to a snapshot. ZFS refuses that while a newer bookmark exists, so rollBackTo
-// destroys the bookmark that a backup may have created since DropBackups.
+// destroys the bookmarks that DropBackups has missed.
 func (c Copy) rollBackTo(ctx context.Context, e *manifest.Entry, snapshot string) error {
+	for _, b := range e.Bookmarks {
+		if err := c.ZFS.DestroyBookmark(ctx, e.Name, manifest.ShortName(b)); err != nil {
+			return err
+		}
+	}
 	err := c.ZFS.Rollback(ctx, snapshot)
 	if errors.Is(err, zfs.ErrNotNewest) && c.ZFS.DestroyBookmark(ctx, e.Name, record.BackupBookmark) == nil {
 		return c.ZFS.Rollback(ctx, snapshot)

@@ -79,19 +79,5 @@ func heldBytes(e *manifest.Entry) int64 {
 	if strings.HasPrefix(e.Path, partialPrefix) || isObsolete(e) || absenceOf(e) == unexplained {
 		return e.Bytes("used")
 	}
-	var own, others, shared int64
-	count := 0
-	for _, s := range e.Snapshots {
-		if record.IsRoundSnapshot(s.Name) && record.EndsWithVolume(s) {
-			own, shared, count = own+s.Bytes("used"), shared+s.Bytes("written"), count+1
-		} else {
-			others, shared = others+s.Bytes("used"), 0
-		}
-	}
-	if count > 1 { // a snapshot's used space omits shared blocks, so this is an upper bound
-		own = max(own, e.Bytes("usedbysnapshots")-others)
-	}
-	// A reservation covers only the data that no snapshot shares (dsl_dataset_snapshot_reserve_space).
-	written, reserved := e.Bytes("written"), e.Bytes("refreservation")
-	return own + max(min(written+shared, e.Bytes("referenced"), reserved)-written, 0)
+	return e.RoundBytes()
 }

@@ -34,6 +34,9 @@ type Round struct {
 	// before is the listing from which the streams were planned.
 	before listing
 
+	// reserving is held from the admission of a reservation until ZFS has it.
+	reserving sync.Mutex
+
 	mu sync.Mutex
 	// pending holds the streams that have yet to arrive, by UUID.
 	pending  map[string][]stream

@@ -169,7 +169,7 @@ func (r *Round) updateVolumes(ctx context.Context, l listing) (bool, error) {
 		if err != nil {
 			return true, err
 		}
-		changed, err := r.setProperties(ctx, e.Dataset, propertiesFor(v, e.Dataset))
+		changed, err := r.setVolumeProperties(ctx, v, e.Dataset)
 		return renamed || changed, err
 	})
 }

@@ -100,8 +100,18 @@ func (r *round) describe(e *manifest.Entry, isOrigin map[string]bool) (manifest.
 		Properties: manifest.PropertiesOf(e.Dataset), Origin: e.OriginGUID, KeyRoot: e.EncryptionRoot(),
 	}
 	var written int64
-	for _, d := range e.Snapshots {
-		written += d.Bytes("written")
+	followsBookmark := false
+	for _, d := range e.Bases() {
+		if !d.Snapshot() {
+			// The volume needs a stream even if it is idle, so that both hosts share a snapshot again.
+			v.Snapshots = append(v.Snapshots, manifest.Snapshot{GUID: manifest.GUID(d), Name: manifest.ShortName(d), WrittenBytes: written})
+			written, followsBookmark = 1, true
+			continue
+		}
+		if !followsBookmark { // ZFS would count from the previous snapshot, or else all data, for which the receiver may lack room
+			written += d.Bytes("written")
+		}
+		followsBookmark = false
 		deferred, _ := d.Value("defer_destroy")
 		s := manifest.Snapshot{GUID: manifest.GUID(d), Name: manifest.ShortName(d), WrittenBytes: written, DataBytes: d.Bytes("referenced"), IsDeferred: deferred == "on"}
 		s.IsRequired, s.IsOrigin = record.IsMarked(d) && !record.IsHiddenName(s.Name), isOrigin[s.GUID]

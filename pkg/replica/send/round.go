@@ -28,6 +28,7 @@ type ZFS interface {
 	Tree(ctx context.Context, parent string) ([]zfs.Dataset, error)
 	room.Snapshotter
 	DestroyEach(ctx context.Context, snapshots []string) (map[string]error, error)
+	DestroyBookmark(ctx context.Context, dataset, name string) error
 	Send(ctx context.Context, s zfs.SendSpec, consume func(io.Reader) error) error
 	CheckEncryptedStreams() error
 }
@@ -101,6 +102,12 @@ func (s Sender) Round(ctx context.Context, to Receiver, parent zfs.Dataset, pref
 	if err != nil {
 		return Result{}, errors.Join(err, r.destroy(ctx, r.tree.RoundSnapshots(r.manifest.Round)))
 	}
+	if lost := r.requestedBookmarks(plan); len(lost) > 0 {
+		if err := errors.Join(r.DestroyBookmarks(ctx, lost), r.destroy(ctx, r.tree.RoundSnapshots(r.manifest.Round))); err != nil {
+			return Result{}, err
+		}
+		return s.Round(ctx, to, parent, prefix, progress)
+	}
 	jobs := r.jobs(plan.Transfers)
 	r.pin(jobs, len(plan.Transfers))
 	defer r.pin(jobs, 1) // the next round resumes an interrupted stream
@@ -135,12 +142,12 @@ func (s Sender) Round(ctx context.Context, to Receiver, parent zfs.Dataset, pref
 		}
 	}
 	return result, r.destroy(ctx, slices.DeleteFunc(kept, func(d zfs.Dataset) bool {
-		of, _, _ := zfs.CutSnapshot(d.Name)
-		return current[of] == "" && !isUnreadable[manifest.GUID(d)] || current[of] == manifest.GUID(d)
+		of, _ := manifest.Split(d)
+		return current[of] == "" && !isUnreadable[manifest.GUID(d)] || current[of] == manifest.GUID(d) && d.Snapshot()
 	}))
 }
 
-// pruneUnplanned destroys the snapshots of rounds that the copy neither has nor requests, and returns the others.
+// pruneUnplanned destroys the snapshots and bookmarks of rounds that the copy neither has nor requests, and returns the others.
 // These have another prefix if the parent has moved to new disks.
 func (r *round) pruneUnplanned(ctx context.Context, plan manifest.Plan) (kept []zfs.Dataset, err error) {
 	needed := map[string]bool{}
@@ -151,7 +158,7 @@ func (r *round) pruneUnplanned(ctx context.Context, plan manifest.Plan) (kept []
 		needed[t.From], needed[t.To] = true, true
 	}
 	var unneeded []zfs.Dataset
-	for _, d := range r.tree.RoundSnapshots(record.RoundPrefix) {
+	for _, d := range slices.Concat(r.tree.RoundSnapshots(record.RoundPrefix), r.tree.RoundBookmarks()) {
 		if needed[manifest.GUID(d)] {
 			kept = append(kept, d)
 		} else if r.HasOneReceiver || strings.HasPrefix(manifest.ShortName(d), r.manifest.Prefix()) {
@@ -161,13 +168,15 @@ func (r *round) pruneUnplanned(ctx context.Context, plan manifest.Plan) (kept []
 	return kept, r.destroy(ctx, unneeded)
 }
 
-func (r *round) destroy(ctx context.Context, snapshots []zfs.Dataset) error {
+func (r *round) destroy(ctx context.Context, list []zfs.Dataset) error {
 	if ctx.Err() != nil {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
 	}
+	bookmarks := slices.DeleteFunc(slices.Clone(list), zfs.Dataset.Snapshot)
+	snapshots := slices.DeleteFunc(slices.Clone(list), func(d zfs.Dataset) bool { return !d.Snapshot() })
 	// A single snapshot can be renamed or in use. The next round finds it again.
 	_, err := r.ZFS.DestroyEach(ctx, manifest.Names(snapshots))
-	return err
+	return errors.Join(err, r.DestroyBookmarks(ctx, bookmarks))
 }

@@ -152,7 +152,7 @@ func (r *round) transfer(ctx context.Context, j *job, t manifest.Transfer) error
 		}
 		j.hasRestarted = true
 	}
-	spec := zfs.SendSpec{From: snapshotName(e, t.From), Snapshot: snapshotName(e, t.To), IsRaw: e.Encryption() == manifest.OwnKey, Token: t.Token}
+	spec := zfs.SendSpec{From: cmp.Or(snapshotName(e, t.From), e.Bookmark(t.From)), Snapshot: snapshotName(e, t.To), IsRaw: e.Encryption() == manifest.OwnKey, Token: t.Token}
 	if spec.Snapshot == "" || spec.From == "" && t.From != "" {
 		return errors.New("the receiver has requested an unknown snapshot")
 	}

@@ -121,6 +121,11 @@ func (s Pool) WithRoom(ctx context.Context, bytes int64, write func(context.Cont
 	return lease.Explain(write(ctx))
 }
 
+// Pressure is zero while the pool is not served.
+func (s Pool) Pressure(ctx context.Context) (room.Pressure, error) {
+	return s.Controller.Room().Pressure(ctx, s.Pool)
+}
+
 // WhileDrained drains only this pool.
 func (s Pool) WhileDrained(ctx context.Context, progress func(string), fn func(context.Context) error) error {
 	return s.Controller.Mover().WhileDrained(ctx, move.DrainRequest{Pool: s.Pool.Name, Timeout: nodeTimeout}, s.Directory, progress, fn)

@@ -186,7 +186,7 @@ func (c *call) dropHiddenSnapshots(ctx context.Context) error {
 		} else if record.IsScheduled(name) {
 			c.keepsSnapshots = true
 			c.note("the scheduled snapshots of %s stay, and no longer expire", c.dataset.Name)
-		} else if bookmark, ok := strings.CutPrefix(s.Name, c.dataset.Name+"#"); ok && strings.HasPrefix(bookmark, record.BackupBookmark) {
+		} else if bookmark, ok := strings.CutPrefix(s.Name, c.dataset.Name+"#"); ok && (strings.HasPrefix(bookmark, record.BackupBookmark) || record.IsRoundBookmark(s.Name)) {
 			err = errors.Join(err, c.ZFS.DestroyBookmark(ctx, c.dataset.Name, bookmark))
 		}
 	}

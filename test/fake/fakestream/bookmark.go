@@ -3,7 +3,6 @@ package fakestream
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -12,8 +11,39 @@ import (
 func (p *Pool) Bookmark(snapshot, name string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.find(snapshot)
-	s.of.bookmarks = append(s.of.bookmarks, &node{name: name, txg: s.txg})
+	p.find(snapshot).mark(name)
+}
+
+func (n *node) mark(name string) {
+	n.of.bookmarks = append(n.of.bookmarks, &node{name: name, txg: n.txg, guid: n.guid})
+}
+
+// BookmarkEach marks snapshots under their own names.
+func (p *Pool) BookmarkEach(ctx context.Context, snapshots []string) (map[string]error, error) {
+	return p.each(ctx, "bookmark", snapshots, func(name string) error {
+		switch s := p.find(name); {
+		case s == nil:
+			return zfs.ErrNotExist
+		case p.findBookmark(s.of.name+"#"+s.name) != nil:
+			return zfs.ErrExists
+		case p.IsFull:
+			return zfs.ErrNoSpace
+		default:
+			s.mark(s.name)
+			return nil
+		}
+	})
+}
+
+func (p *Pool) findBookmark(full string) *node {
+	for _, d := range p.datasets {
+		for _, b := range d.bookmarks {
+			if d.name+"#"+b.name == full {
+				return b
+			}
+		}
+	}
+	return nil
 }
 
 // DestroyBookmark destroys a bookmark.
@@ -24,20 +54,7 @@ func (p *Pool) DestroyBookmark(ctx context.Context, dataset, name string) error 
 	})
 }
 
-// History is like Tree, but appends the bookmarks.
-func (p *Pool) History(ctx context.Context, parent string) (list []zfs.Dataset, err error) {
-	if list, err = p.Tree(ctx, parent); err != nil {
-		return nil, err
-	}
-	err = p.with(ctx, "list", parent, func(*node) error {
-		for _, d := range p.datasets {
-			for _, b := range d.bookmarks {
-				if strings.HasPrefix(d.name, parent+"/") {
-					list = append(list, zfs.Dataset{Name: d.name + "#" + b.name})
-				}
-			}
-		}
-		return nil
-	})
-	return list, err
+// History equals Tree.
+func (p *Pool) History(ctx context.Context, parent string) ([]zfs.Dataset, error) {
+	return p.Tree(ctx, parent)
 }

@@ -84,6 +84,8 @@ func (n *node) root() *node {
 type Pool struct {
 	// NoRoom names a dataset that cannot get a snapshot.
 	NoRoom string
+	// IsFull refuses the bookmarks of BookmarkEach.
+	IsFull bool
 	// Unsafe is the result of CheckEncryptedStreams, and Mounted that of Mounts.
 	Unsafe  error
 	Mounted map[string]string

@@ -51,12 +51,15 @@ func (p *Pool) Get(ctx context.Context, name string) (d zfs.Dataset, err error) 
 	return d, err
 }
 
-// Tree lists the datasets and snapshots below a parent.
+// Tree lists the datasets, snapshots and bookmarks below a parent.
 func (p *Pool) Tree(ctx context.Context, parent string) (list []zfs.Dataset, err error) {
 	err = p.with(ctx, "list", parent, func(*node) error {
 		for _, n := range p.all() {
 			if strings.HasPrefix(n.fullName(), parent+"/") {
 				list = append(list, p.describe(n))
+				for _, b := range n.bookmarks {
+					list = append(list, zfs.NewDataset(n.name+"#"+b.name, map[string]zfs.Property{"guid": {Value: fmt.Sprint(b.guid)}, "createtxg": {Value: fmt.Sprint(b.txg)}}))
+				}
 			}
 		}
 		return nil
@@ -68,7 +71,7 @@ func (p *Pool) Tree(ctx context.Context, parent string) (list []zfs.Dataset, err
 // Descendants lists the datasets below a parent.
 func (p *Pool) Descendants(ctx context.Context, parent string) ([]zfs.Dataset, error) {
 	list, err := p.Tree(ctx, parent)
-	return slices.DeleteFunc(list, zfs.Dataset.Snapshot), err
+	return slices.DeleteFunc(list, func(d zfs.Dataset) bool { return strings.ContainsAny(d.Name, "@#") }), err
 }
 
 // KeyStates returns the encryption roots.

@@ -33,14 +33,14 @@ func (p *Pool) ResumePoint(_ context.Context, token string) (from, to string, er
 
 // ends returns the snapshots of a stream, and fills in the fields of b that identify it.
 func (p *Pool) ends(s zfs.SendSpec, b *begin) (to *node, err error) {
-	from, to := p.find(s.From), p.find(s.Snapshot)
+	from, to := cmp.Or(p.find(s.From), p.findBookmark(s.From)), p.find(s.Snapshot)
 	if b.IsRaw, b.IsResumed = s.IsRaw, s.Token != ""; b.IsResumed {
 		_, err = fmt.Sscan(s.Token, &b.From, &b.To, &b.IsRaw)
 		byGUID := map[int64]*node{}
 		for _, n := range p.all() {
 			byGUID[n.guid] = n
 		}
-		from, to = byGUID[b.From], byGUID[b.To]
+		from, to = cmp.Or(byGUID[b.From], &node{guid: b.From}), byGUID[b.To] // the base can be a bookmark
 	}
 	if to == nil || from == nil && s.From != "" {
 		return nil, zfs.ErrNotExist

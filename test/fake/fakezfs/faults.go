@@ -114,7 +114,7 @@ var commands = map[string]bool{
 	"get": true, "children": true, "available": true, "looksempty": true,
 	"snapshot": true, "snapshots": true, "snapshotuses": true, "clone": true, "copy": true, "dropcopy": true, "keysmissing": true,
 	"create": true, "destroy": true, "set": true, "inherit": true, "promote": true, "rename": true,
-	"history": true, "timeline": true, "written": true, "rollback": true,
+	"bookmark": true, "history": true, "timeline": true, "written": true, "rollback": true,
 	"keystates": true, "keystatesof": true, "loadkey": true, "checkkey": true, "unloadkey": true, "changekey": true,
 }
 

@@ -16,6 +16,30 @@ import (
 func (f *ZFS) Bookmark(snapshot, name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	return f.bookmark(snapshot, name)
+}
+
+// BookmarkEach implements replica.ZFS.
+func (f *ZFS) BookmarkEach(ctx context.Context, snapshots []string) (map[string]error, error) {
+	return f.each(ctx, "bookmark", snapshots, func(snapshot string) error {
+		if f.room(f.nodes[f.poolName]) == 0 {
+			return refuse(zfs.ErrNoSpace, "cannot create bookmark: out of space")
+		}
+		_, name, _ := zfs.CutSnapshot(snapshot)
+		return f.bookmark(snapshot, name)
+	})
+}
+
+func (n *node) listBookmarks() (list []zfs.Dataset) {
+	for mark, b := range n.bookmarks {
+		list = append(list, zfs.NewDataset(n.name+"#"+mark, map[string]zfs.Property{
+			"createtxg": {Value: bytesText(int64(b.txg))}, "guid": {Value: bytesText(int64(b.guid))}, "creation": {Value: bytesText(b.created.Unix())},
+		}))
+	}
+	return list
+}
+
+func (f *ZFS) bookmark(snapshot, name string) error {
 	s, err := f.find(snapshot)
 	if err != nil {
 		return err
@@ -24,7 +48,7 @@ func (f *ZFS) Bookmark(snapshot, name string) error {
 	if n.bookmarks == nil {
 		n.bookmarks = map[string]*node{}
 	}
-	n.bookmarks[name] = &node{txg: s.txg, guid: s.guid, created: s.created}
+	n.bookmarks[name] = &node{txg: s.txg, guid: s.guid, created: s.created, data: s.data}
 	return nil
 }
 
@@ -53,12 +77,7 @@ func (f *ZFS) History(ctx context.Context, dataset string) ([]zfs.Dataset, error
 			}
 			all := f.properties(n)
 			maps.DeleteFunc(all, func(p string, _ zfs.Property) bool { return !slices.Contains(zfs.HistoryProperties, p) })
-			list = append(list, zfs.NewDataset(name, all))
-			for mark, b := range n.bookmarks {
-				list = append(list, zfs.NewDataset(name+"#"+mark, map[string]zfs.Property{
-					"createtxg": {Value: bytesText(int64(b.txg))}, "guid": {Value: bytesText(int64(b.guid))}, "creation": {Value: bytesText(b.created.Unix())},
-				}))
-			}
+			list = append(append(list, zfs.NewDataset(name, all)), n.listBookmarks()...)
 		}
 		zfs.SortByCreation(list)
 		return list, nil

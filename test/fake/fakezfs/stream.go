@@ -39,7 +39,7 @@ func (f *ZFS) GUID(name string) uint64 {
 // Descendants implements replica.ZFS.
 func (f *ZFS) Descendants(ctx context.Context, parent string) ([]zfs.Dataset, error) {
 	list, err := f.Tree(ctx, parent)
-	return slices.DeleteFunc(list, zfs.Dataset.Snapshot), err
+	return slices.DeleteFunc(list, func(d zfs.Dataset) bool { return strings.ContainsAny(d.Name, "@#") }), err
 }
 
 // Tree implements replica.ZFS.
@@ -50,7 +50,7 @@ func (f *ZFS) Tree(ctx context.Context, parent string) ([]zfs.Dataset, error) {
 		}
 		for name, n := range f.nodes {
 			if strings.HasPrefix(name, parent+"/") {
-				list = append(list, zfs.NewDataset(name, f.properties(n)))
+				list = append(append(list, zfs.NewDataset(name, f.properties(n))), n.listBookmarks()...)
 			}
 		}
 		zfs.SortByCreation(list)
@@ -90,7 +90,7 @@ func (f *ZFS) SendStream(ctx context.Context, spec zfs.SendSpec) (Stream, error)
 		}
 		s := Stream{To: n.guid, Type: n.typ, DataBytes: n.data, NewBytes: n.data, VolumeBytes: n.volBytes, BlockBytes: n.blockBytes, Root: n.root}
 		if spec.From != "" {
-			base, err := f.find(spec.From)
+			base, err := f.findBase(spec.From)
 			if err != nil {
 				return Stream{}, err
 			}
@@ -99,6 +99,14 @@ func (f *ZFS) SendStream(ctx context.Context, spec zfs.SendSpec) (Stream, error)
 		s.Files, err = readFiles(n.content)
 		return s, err
 	})
+}
+
+// findBase returns a snapshot or a bookmark.
+func (f *ZFS) findBase(name string) (*node, error) {
+	if dataset, mark, _ := zfs.CutBookmark(name); f.nodes[dataset] != nil && f.nodes[dataset].bookmarks[mark] != nil {
+		return f.nodes[dataset].bookmarks[mark], nil
+	}
+	return f.find(name)
 }
 
 // ReceiveStream simulates `zfs receive -u`.
