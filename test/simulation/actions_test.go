@@ -99,6 +99,7 @@ var actions = []*action{
 	{text: "adds a pool", needs: func(s *site, _ *claim) bool { return len(s.hosts) == 1 }, run: atSite((*site).addPool)},
 	{text: "adds a standby", isSetup: true, needs: not(hasStandby), run: atSite((*site).addStandby)},
 	{text: "updates its standby", needs: hasStandby, run: atSite((*site).updateStandby)},
+	{text: "overwrites its data while its standby is down", needs: hasStandby, run: atSite((*site).outgrowStandby)},
 	{text: "migrates to its standby", needs: hasStandby, run: atSite((*site).migrate)},
 
 	{text: "loses a host, and promotes its standby", needs: hasStandby, run: atSite((*site).promote)},

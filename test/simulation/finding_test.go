@@ -21,6 +21,7 @@ const (
 	foreignRemoval  fault = "another installation's backup is removed"
 	earlyEnd        fault = "data is destroyed early"
 	noEviction      fault = "a full pool does not evict its trash"
+	heldSpace       fault = "the snapshots for a standby fill a pool"
 	falseBackup     fault = "a backup has data that its volume never had"
 	unwantedBackup  fault = "a backup arrives after backups were turned off"
 	unsafeDisk      fault = "a disk confirms writes that a crash would lose"

@@ -117,6 +117,7 @@ func (s *site) readsDaily() bool {
 func (s *site) updateStandby() {
 	if s.standby != nil {
 		s.must(s.hosts[0].link.pool.Sync(s.ctx()))
+		s.require(!s.hosts[0].reportsFullWayBack(), failedCommand, "a complete round has not ended the report of a full pool")
 	}
 }
 
