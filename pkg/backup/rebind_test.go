@@ -121,8 +121,9 @@ func TestRebindInterruptsABackup(t *testing.T) {
 
 func (h *host) evict(name string) {
 	h.T.Helper()
-	claims.ExceedQuota(h.Env, name)
 	h.DeleteAll(name)
+	rig.Must(h.T, h.Pool.Put(rig.Parent, "quota", h.Property(rig.Parent, "used")))
+	h.WantTrash()
 	h.WantDatasets()
 	rig.Must(h.T, h.Pool.Put(rig.Parent, "quota", "none"))
 }

@@ -51,35 +51,35 @@ func TestOlderVolumeBelongsToTheClusterThatDeletesIt(t *testing.T) {
 }
 
 func TestEvictionKeepsTheClaimWaiting(t *testing.T) {
-	for name, evict := range map[string]func(*host){
-		"from the trash": func(h *host) {
-			h.DeleteAll("pvc-1")
-			h.limit(101 * rig.MiB)
-			h.WantTrash("pvc-1")
-		},
-		"at the deletion": func(h *host) {
-			claims.ExceedQuota(h.Env, "pvc-1")
-			rig.WantKind(h.T, h.Delete(h.T.Context(), "tank/pvc-1"), rig.ErrKilled, "record the eviction")
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			h := newHost(rig.New(t), nfs)
-			h.begin()
-			rig.Must(t, h.Pool.Write(dataset("pvc-1"), 100*rig.MiB))
-			h.refuse("set")
-			evict(h)
-			h.refuse("")
-			h.DeleteAll("pvc-1")
-			h.restart()
-			h.cluster.WantPending(h.request("pvc-2"), "destroyed early", reassign.AskForEmpty)
-			h.WantDatasets()
-			h.cluster.Annotation = volume.RebindEmpty
-			h.cluster.Bind(h.request("pvc-2"), "an empty volume")
-			h.cluster.Annotation = ""
-			h.DeleteAll("pvc-2")
-			h.cluster.Bind(h.request("pvc-3"), fromTrash)
-		})
-	}
+	h := newHost(rig.New(t), nfs)
+	h.begin()
+	rig.Must(t, h.Pool.Write(dataset("pvc-1"), 100*rig.MiB))
+	h.refuse("set")
+	h.DeleteAll("pvc-1")
+	h.limit(101 * rig.MiB)
+	h.WantTrash("pvc-1")
+	h.refuse("")
+	h.restart()
+	h.cluster.WantPending(h.request("pvc-2"), "destroyed early", reassign.AskForEmpty)
+	h.WantDatasets()
+	h.cluster.Annotation = volume.RebindEmpty
+	h.cluster.Bind(h.request("pvc-2"), "an empty volume")
+	h.cluster.Annotation = ""
+	h.DeleteAll("pvc-2")
+	h.cluster.Bind(h.request("pvc-3"), fromTrash)
+}
+
+func TestRefusedDeletionKeepsTheDataForTheNextClaim(t *testing.T) {
+	h := newHost(rig.New(t), nfs)
+	h.begin()
+	h.Fill(rig.Request("other", nfs), 100*rig.MiB)
+	claims.ExceedQuota(h.Env, "other")
+	rig.WantKind(t, h.Delete(t.Context(), "tank/pvc-1"), fault.Exhausted, "--rebind=false")
+	h.restart()
+	h.cluster.Bind(h.request("pvc-2"), fromPool)
+	h.WantData("pvc-2", nfs, "orders")
+	h.DeleteAll("pvc-1") // the retry for the old PersistentVolume
+	h.WantData("pvc-2", nfs, "orders")
 }
 
 func TestEvictionRemovesOnlyOldNotes(t *testing.T) {
@@ -88,8 +88,9 @@ func TestEvictionRemovesOnlyOldNotes(t *testing.T) {
 		rig.Must(t, h.Pool.Put(dataset(record.IncomingDir), volume.PropEvicted+uuid, fmt.Sprintf(`{"deleted":%q}`, time.Now().Add(-age).Format(time.RFC3339))))
 	}
 	h.Fill(h.request("pvc-1"), 100*rig.MiB)
-	claims.ExceedQuota(h.Env, "pvc-1")
 	h.DeleteAll("pvc-1")
+	h.limit(101 * rig.MiB)
+	h.WantTrash()
 	notes, err := h.Trash().ReadNotes(t.Context(), h.Pools().Find("tank"), record.Evicted)
 	rig.Must(t, err)
 	wantEqual(t, "the notes", strings.Join(slices.Sorted(maps.Keys(notes)), " "), h.candidate().UUID+" recent")

@@ -5,7 +5,7 @@
 //   - [Guard.Begin] refuses a [Job] that cannot fit, and otherwise returns a [Lease]. [Guard.Check] does the same for
 //     a dry run, and adds up several jobs in a [Plan].
 //   - [Guard.AdmitSnapshots] returns the [Permit] for Tarn's own snapshots. [Guard.WatchSnapshot] limits a temporary one.
-//   - [Guard.CheckKeep] covers a volume that is about to enter the trash.
+//   - [Guard.CheckKeep] and [Guard.WithRoomToKeep] cover a volume that is about to enter the trash.
 //
 // A rule in test/layout rejects code that takes space in any other way. The [Trash] gives space back first, and
 // [Guard.Pressure] reports what is still missing.

@@ -7,6 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // Trash holds the space that a pool can get back. Package trash implements it, and decides on the order of eviction.
@@ -69,4 +70,31 @@ func (g *Guard) CheckKeep(ctx context.Context, p *pool.Pool, isGuarded bool) err
 			p.Name, rounded(s.available), rounded(needed-s.available))
 	}
 	return err
+}
+
+// WithRoomToKeep is like WithRoom for a call that moves a guarded volume to the trash. Once ZFS has refused that, the
+// call runs only if the pool has its floor, because the volume would otherwise be evicted right after its rename.
+// wasRefused carries that over from an earlier attempt.
+func (g *Guard) WithRoomToKeep(ctx context.Context, p *pool.Pool, wasRefused bool, move func() error) error {
+	var s Space
+	return g.WithRoom(ctx, func() (err error) {
+		if !wasRefused {
+			if err = move(); !lacksSpace(err) {
+				return err
+			}
+			wasRefused = true
+		}
+		if s, err = g.Measure(ctx, p); err != nil {
+			return err
+		}
+		if s.BelowFloor() > 0 {
+			return fault.New(fault.Exhausted, "pool %s is %w: free up %s or more, or raise its quota", p.Name, zfs.ErrNoSpace, rounded(s.BelowFloor()+metadataBytes))
+		}
+		return move()
+	}, func(context.Context) (Needs, error) {
+		if g.trash.NeedsFloor(p) {
+			return Needs{p: 1}, nil // any need then includes the floor
+		}
+		return Needs{p: s.floor()}, nil
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -53,13 +54,13 @@ func (b *Bin) moveToTrash(ctx context.Context, p *pool.Pool, r *record.Volume) e
 }
 
 // Put moves a volume to the trash. If the pool is too full for that, and evicting
-// older volumes would not help, it destroys the volume. Users can then still free space.
+// older volumes would not help, it refuses a volume with rebind, and destroys any other. Users can then still free space.
 func (b *Bin) Put(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	if r.MayRebind() {
+		return b.putGuarded(ctx, p, r)
+	}
 	err := b.guard.WithRoom(ctx, func() error { return b.moveToTrash(ctx, p, r) }, room.NeedsBytes(p, 0))
 	if !errors.Is(err, zfs.ErrNoSpace) {
-		return err
-	}
-	if err := b.note(ctx, p, r, record.Evicted); err != nil {
 		return err
 	}
 	if err := b.destroyer.DestroyOrHide(ctx, p, r); err != nil {
@@ -70,6 +71,15 @@ func (b *Bin) Put(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 		b.reportEviction(p, b.trashEntry(r, r.Dataset, nil))
 	}
 	return nil
+}
+
+// putGuarded recognizes an earlier attempt by the mark that precedes the rename.
+func (b *Bin) putGuarded(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	err := b.guard.WithRoomToKeep(ctx, p, r.Trash != nil, func() error { return b.moveToTrash(ctx, p, r) })
+	if errors.Is(err, zfs.ErrNoSpace) {
+		return fault.New(fault.Exhausted, "cannot keep volume %s in the trash for its next claim: %w; to give its data up instead, run `tarn protect %[1]s --rebind=false`", r.ID, err)
+	}
+	return err
 }
 
 // trashed is a volume in the trash, with the record and the snapshots that its destruction needs.

@@ -1,0 +1,70 @@
+package trash_test
+
+import (
+	"syscall"
+	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/test/inprocess/rig"
+)
+
+// overQuota returns a pool of 1000Mi whose volume v has rebind. prepare runs before another volume exceeds the quota.
+func overQuota(t *testing.T, prepare func(*rig.Env)) *rig.Env {
+	e := rig.New(t)
+	limitParent(e, 1000*rig.MiB)
+	e.Fill(rig.With(rig.Request("v", volume.NFS), "rebind", "true"), 100*rig.MiB)
+	e.MustCreate(rig.Sized(rig.Request("live", volume.NFS), 2*rig.GiB, 0))
+	prepare(e)
+	rig.WantKind(t, e.Pool.Write(rig.Parent+"/live", rig.GiB), syscall.ENOSPC)
+	return e
+}
+
+func TestFullPoolRefusesToDeleteAVolumeWithRebind(t *testing.T) {
+	e := overQuota(t, func(e *rig.Env) { e.PutInTrash("small", 5*rig.MiB) })
+	wantRefusal := func() {
+		t.Helper()
+		rig.WantKind(t, e.Delete(t.Context(), "tank/v"), fault.Exhausted, "raise its quota", "`tarn protect tank/v --rebind=false`")
+		e.WantTrash("small")
+	}
+	wantRefusal()
+	limitParent(e, 1001*rig.MiB) // ZFS would rename the volume, but the pool would evict it
+	e.Start()
+	wantRefusal()
+	limitParent(e, 1020*rig.MiB)
+	e.DeleteAll("v")
+	e.WantTrash("small", "v")
+}
+
+func TestFullPoolMakesRoomForAVolumeWithRebind(t *testing.T) {
+	for _, hasGuarded := range []bool{false, true} {
+		want := []string{"c", "v"}
+		e := overQuota(t, func(e *rig.Env) {
+			if hasGuarded {
+				e.Fill(rig.With(rig.Request("guarded", volume.NFS), "rebind", "true"), 50*rig.MiB)
+				e.DeleteAll("guarded")
+				want = []string{"guarded", "c", "v"}
+			}
+			for _, name := range []string{"a", "b", "c"} {
+				e.PutInTrash(name, 6*rig.MiB)
+			}
+		})
+		e.DeleteAll("v")
+		if n := e.Trash().State(e.Pools().Find("tank")).Evicted; n != 2 {
+			t.Errorf("the deletion has evicted %d volumes, want the 2 that restore the floor", n)
+		}
+		e.WantTrash(want...)
+	}
+}
+
+func TestFullPoolDeletesAVolumeThatWasGivenUp(t *testing.T) {
+	e := overQuota(t, func(*rig.Env) {})
+	rig.WantKind(t, e.Delete(t.Context(), "tank/v"), zfs.ErrNoSpace)
+	req := provision.ProtectRequest{Volumes: []string{"tank/v"}, Parameters: map[string]string{"rebind": "false"}}
+	rig.Must(t, e.Provisioner().Protect(t.Context(), req, func(report.Protection) {}))
+	e.DeleteAll("v")
+	e.WantDatasets("live")
+}
