@@ -61,7 +61,7 @@ func (d *replaceDialog) isOn() bool { return d.replaces || d.undoes }
 
 func (d *replaceDialog) checkFlags(s *backupSession) error {
 	f := s.command.Flags()
-	refused := []string{"all", "as", "to-pool", "path", "to", "storage-class"}
+	refused := []string{"all", "as", "to-pool", "path", "to", "storage-class", "salvage"}
 	if d.undoes {
 		refused = append(refused, "at", "target", "installation", "incomplete", "plaintext", "to-kms", "cancel")
 	}

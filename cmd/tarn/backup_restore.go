@@ -33,6 +33,7 @@ func backupRestoreCommand() *cobra.Command {
 	f.BoolVar(&req.Plaintext, "plaintext", false, help.Flag("plaintext/restore"))
 	f.BoolVar(&req.DryRun, "dry-run", false, help.Flag("dry-run"))
 	f.BoolVar(&req.Incomplete, "incomplete", false, help.Flag("incomplete"))
+	f.BoolVar(&req.Salvages, "salvage", false, help.Flag("salvage"))
 	f.StringArrayVar(&req.Paths, "path", nil, help.Flag("path"))
 	f.StringVar(&req.To, "to", "", "a new directory of the storage host for --path")
 	detach := f.Bool("detach", false, "let the restore continue if this command ends")
@@ -75,7 +76,7 @@ func backupRestoreCommand() *cobra.Command {
 		if *detach {
 			key = restoreKey(c)
 		}
-		return runBackups(s, restoreCall(key), req, func(w io.Writer, r backup.Result) error {
+		return runBackups(s, restoreCall(key, req.Salvages), req, func(w io.Writer, r backup.Result) error {
 			if req.DryRun || req.To != "" {
 				return printBackups(w, r)
 			}
@@ -98,8 +99,12 @@ func restoreKey(c *cobra.Command) string {
 	return commandLine(c, names, ignored...)
 }
 
-func restoreCall(key string) backupCall[backup.RestoreRequest] {
-	return backupCall[backup.RestoreRequest]{api.RestoreBackups, func(b dispatch.Backups, ctx context.Context, r backup.RestoreRequest, progress backup.Progress) (backup.Result, error) {
+func restoreCall(key string, salvages bool) backupCall[backup.RestoreRequest] {
+	onHost := api.RestoreBackups
+	if salvages {
+		onHost = api.SalvageBackups
+	}
+	return backupCall[backup.RestoreRequest]{onHost, func(b dispatch.Backups, ctx context.Context, r backup.RestoreRequest, progress backup.Progress) (backup.Result, error) {
 		return b.Restore(ctx, hostapi.RestoreRequest{RestoreRequest: r, Key: key}, progress)
 	}}
 }

@@ -97,6 +97,7 @@ func TestBackupRefusesUnclearArguments(t *testing.T) {
 		"restore shop/db --at=noon":              "it must be like",
 		"restore --all --plaintext --to-kms=a":   "cannot combine",
 		"restore --all --storage-class=smb=fast": "must be one of",
+		"restore shop/db --salvage":              "does not offer backup/salvage",
 		"restore shop/db --path=a":               "both --path and --to",
 		"restore shop/db --path=a --to=b --as=c": "without --as",
 	} {

@@ -266,3 +266,11 @@ func TestARestoreIsFoundFromAnotherZoneAndBesideNewVolumes(t *testing.T) {
 	s.prints(line+"2099-01-01T21:00+09:00 --dry-run", "a/one")
 	a.wantText(s.prints(line+"2099-01-01T21:00+09:00"), "one")
 }
+
+func TestARouterSalvages(t *testing.T) {
+	s, a, _ := hostsWithBackups(t, false, "data")
+	a.repository.Rotten["one"] = true
+	s.fails("backup restore shop/web --as copy", "tarn backup verify", "!volumeHandle")
+	s.fails("backup restore shop/web --as copy --salvage", "volumeHandle: a/", `without /data \(lost in the repository\)`)
+	s.fails("backup restore shop/web --replace --salvage", "cannot combine --salvage with --replace")
+}

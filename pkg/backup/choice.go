@@ -39,7 +39,7 @@ func (s *Service) Choose(ctx context.Context, req RestoreRequest, progress Progr
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.viewToRestore(ctx, t, req.Scope, progress)
+	v, err := s.viewToRestore(ctx, t, req, progress)
 	if err != nil {
 		return nil, err
 	}

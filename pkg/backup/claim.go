@@ -106,10 +106,13 @@ func (s *Service) view(ctx context.Context, t *targetState, scope Scope, progres
 }
 
 // viewToRestore refuses another repository than the one in the restored keys, because its backups may be outdated.
-func (s *Service) viewToRestore(ctx context.Context, t *targetState, scope Scope, progress Progress) (catalog.View, error) {
-	v, err := s.view(ctx, t, scope, progress)
+func (s *Service) viewToRestore(ctx context.Context, t *targetState, req RestoreRequest, progress Progress) (catalog.View, error) {
+	v, err := s.view(ctx, t, req.Scope, progress)
 	if err != nil {
 		return v, err
+	}
+	if req.Salvages {
+		v = v.Salvageable()
 	}
 	return v, s.reportChange(t, t.identity.Check(ctx, v.Catalog))
 }

@@ -53,6 +53,7 @@ func (s *Service) Forget(ctx context.Context, req ForgetRequest, progress Progre
 			removed := req.choose(v, series)
 			r.addAll(t, v, series, removed)
 			r.warn(lentWarning(v, removed))
+			r.warn(req.lastCopyWarning(v, series))
 		}
 		var ids []string
 		for _, row := range r.Backups {
@@ -77,6 +78,8 @@ func (s *Service) Forget(ctx context.Context, req ForgetRequest, progress Progre
 		r.fail(t.Repository.Forget(ctx, abandoned))
 		if err := s.prune(ctx, t, c); errors.Is(err, target.ErrUnfinished) {
 			r.warn(err.Error())
+		} else if err != nil && c.KeepsDamage(ids) { // restic refuses to prune
+			r.warn(fmt.Sprintf("target %s frees no space until its other damaged backups are removed too (%v)", t.Name, err))
 		} else {
 			r.fail(err)
 		}
@@ -157,6 +160,7 @@ func (req ForgetRequest) choose(v catalog.View, series catalog.Series) catalog.S
 		list = v.Expired(series)
 	}
 	return slices.DeleteFunc(list, func(e catalog.Entry) bool {
-		return req.Damaged && !e.Damaged || !req.Before.IsZero() && !e.Time.Before(req.Before) || req.Apply && !slices.Contains(req.Confirmed, e.ID())
+		isSpared := req.keepsLastCopies() && v.IsLastCopy(series, e)
+		return isSpared || req.Damaged && !e.Damaged || !req.Before.IsZero() && !e.Time.Before(req.Before) || req.Apply && !slices.Contains(req.Confirmed, e.ID())
 	})
 }

@@ -82,27 +82,34 @@ func (s *Service) Verify(ctx context.Context, req VerifyRequest, progress Progre
 	if err != nil {
 		return r, err
 	}
-	err = t.holding(ctx, t.upkeepLock, progress, func() error {
+	c, err := s.verifyNow(ctx, t, req.Subset, progress)
+	if err != nil {
+		return r, err
+	}
+	reader, err := s.Reader(ctx)
+	if err != nil {
+		return r, err
+	}
+	v := c.View(reader)
+	for _, series := range v.Select(req.Selection) {
+		r.addAll(t, v, series, series)
+	}
+	r.fail(t.checkFound(v, req.Selection))
+	r.warn(t.Mismatch(s.cfg.Now()))
+	if damage := c.Damage(); damage != "" {
+		r.fail(errors.New(damage))
+	}
+	return r, nil
+}
+
+// verifyNow runs a verification for a command.
+func (s *Service) verifyNow(ctx context.Context, t *targetState, subset string, progress Progress) (c *catalog.Catalog, err error) {
+	err = t.holding(ctx, t.upkeepLock, progress, func() (err error) {
 		progress(admin.Progress{Total: 1, Text: "verifying target " + t.Name})
-		c, err := s.verify(ctx, t, req.Subset, progress)
-		if err != nil {
-			return err
+		if c, err = s.verify(ctx, t, subset, progress); err == nil {
+			t.isStale.Store(true)
 		}
-		t.isStale.Store(true)
-		reader, err := s.Reader(ctx)
-		if err != nil {
-			return err
-		}
-		v := c.View(reader)
-		for _, series := range v.Select(req.Selection) {
-			r.addAll(t, v, series, series)
-		}
-		r.fail(t.checkFound(v, req.Selection))
-		r.warn(t.Mismatch(s.cfg.Now()))
-		if damage := c.Damage(); damage != "" {
-			r.fail(errors.New(damage))
-		}
-		return nil
+		return err
 	})
-	return r, err
+	return c, err
 }

@@ -33,6 +33,9 @@ type RestoreRequest struct {
 	DryRun bool      `json:"dryRun,omitempty"`
 	// Incomplete accepts a backup that lacks files.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// Salvages also accepts a damaged backup, and omits its lost data. An older daemon would ignore the field, so such a
+	// request has its own calls.
+	Salvages bool `json:"salvage,omitempty"`
 	// If To is set, Restore copies Paths into that new directory of the host, and makes no volume.
 	To    string   `json:"to,omitempty"`
 	Paths []string `json:"paths,omitempty"`
@@ -59,9 +62,12 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 	if s.restore == nil && req.To == "" && !req.DryRun {
 		return r, errNoDaemon
 	}
+	if req.Salvages && req.To != "" {
+		return r, fault.New(fault.Invalid, "cannot combine --salvage with --to: salvage the whole volume with --as")
+	}
 	t.restores.Add(1)
 	defer t.restores.Add(-1)
-	c, err := s.viewToRestore(ctx, t, req.Scope, progress)
+	c, err := s.viewToRestore(ctx, t, req, progress)
 	if err == nil {
 		err = t.checkRestorable(c, req.Selection)
 	}
@@ -92,19 +98,20 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 	if makesVolumes && req.isRepeatable() {
 		req.Attempts = s.restore.Begin(ctx, chosen, req.Options)
 	}
+	maker := &volumeMaker{Service: s, target: t, progress: progress, catalog: c.Catalog}
 	for i, b := range chosen {
 		report := func(bytes int64) {
 			text := fmt.Sprintf("%s: %s of %s", b.Label(), volume.Size(bytes).Rounded(), volume.Size(b.StoredBytes()).Rounded())
 			progress(admin.Progress{Done: i, Total: len(chosen), Text: text})
 		}
 		report(0)
-		if made, err := s.restoreOne(ctx, t, b, req, &r, report); err != nil {
+		if made, err := maker.restoreOne(ctx, b, req, &r, report); err != nil {
 			r.fail(fmt.Errorf("cannot restore %s: %w", b.Label(), err))
 			r.Warnings = append(r.Warnings, s.OfferTrash(b)...)
 			hasFailed = true
 		} else {
-			row := r.add(t, catalog.Entry{Backup: b, Suspect: c.IsSuspect(b)})
-			row.Restored, row.Origin = made, c.InstallationOf(catalog.Series{row.Entry})
+			row := r.add(t, catalog.Entry{Backup: b, Damaged: slices.Contains(maker.catalog.Verification.Damaged, b.Data), Suspect: c.IsSuspect(b)})
+			row.Restored, row.Lost, row.Origin = made, maker.lost, c.InstallationOf(catalog.Series{row.Entry})
 			if req.DryRun {
 				r.Warnings = append(r.Warnings, s.OfferTrash(b)...)
 			}
@@ -165,7 +172,7 @@ func (r *Result) choose(v catalog.View, claims [][]catalog.Series, req RestoreRe
 		if r.fail(err); err != nil {
 			continue
 		}
-		b, err := r.newestOf(series, req.Incomplete)
+		b, err := r.newestOf(series, req.Incomplete || req.Salvages)
 		if r.fail(err); err != nil {
 			continue
 		}
@@ -252,14 +259,31 @@ func offerPredecessor(b catalog.Backup) string {
 	return ", or name its predecessor " + b.Predecessors[0] + " for older data"
 }
 
-func (s *Service) restoreOne(ctx context.Context, t *targetState, b catalog.Backup, req RestoreRequest, r *Result, report func(int64)) (*record.Recoverable, error) {
-	if req.DryRun {
-		return nil, s.tryOut(ctx, t, b, req, r)
+// volumeMaker restores the backups of one command.
+type volumeMaker struct {
+	*Service
+	target   *targetState
+	progress Progress
+	// catalog is the last one that the command has read, and hasVerified is true if that came from its own verification.
+	catalog     *catalog.Catalog
+	hasVerified bool
+	// lost has the result of the last salvage.
+	lost volume.Missing
+}
+
+func (m *volumeMaker) restoreOne(ctx context.Context, b catalog.Backup, req RestoreRequest, r *Result, report func(int64)) (_ *record.Recoverable, err error) {
+	var v *record.Volume
+	var isNew bool
+	switch {
+	case req.DryRun:
+		return nil, m.tryOut(ctx, m.target, b, req, r)
+	case req.To != "":
+		return nil, m.extract(ctx, m.target, b, req)
+	case req.Salvages:
+		v, isNew, err = m.salvage(ctx, b, req.Options, report)
+	default:
+		v, isNew, err = m.restore.Restore(ctx, m.target.Target, b, req.Options, report)
 	}
-	if req.To != "" {
-		return nil, s.extract(ctx, t, b, req)
-	}
-	v, isNew, err := s.restore.Restore(ctx, t.Target, b, req.Options, report)
 	if err != nil {
 		return nil, err
 	}
@@ -268,7 +292,7 @@ func (s *Service) restoreOne(ctx context.Context, t *targetState, b catalog.Back
 	} else if v.SizeBytes > b.SizeBytes {
 		r.warn(fmt.Sprintf("the files of %s need more than its former size, so volume %s has %s", b.Label(), v.ID, volume.Size(v.SizeBytes).Rounded()))
 	}
-	if files := v.MissingFiles(); files != "" && b.IsComplete() {
+	if files := v.MissingFiles(); files != "" && (b.IsComplete() || req.Salvages) {
 		r.fail(fmt.Errorf("volume %s of %s was restored without %s", v.ID, b.Label(), files))
 	} else if files != "" {
 		r.warn(fmt.Sprintf("volume %s of %s was restored without %s", v.ID, b.Label(), files))
@@ -285,6 +309,9 @@ func (s *Service) restoreOne(ctx context.Context, t *targetState, b catalog.Back
 func (s *Service) tryOut(ctx context.Context, t *targetState, b catalog.Backup, req RestoreRequest, r *Result) error {
 	if s.restore == nil || req.To != "" || req.Pin != nil {
 		return nil
+	}
+	if req.Salvages {
+		req.Salvage = &restore.Salvage{}
 	}
 	_, _, err := s.restore.Restore(ctx, t.Target, b, req.Options, nil)
 	if err != nil && fault.Kind(err) != fault.Exhausted {

@@ -3,6 +3,7 @@ package backup
 import (
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Result is the answer of each command. Commands print its rows as JSON, so their fields must stay compatible.
@@ -26,6 +27,8 @@ type Row struct {
 	Unchanged bool `json:"unchanged,omitempty"`
 	// Restored is the volume that a restore has made.
 	Restored *record.Recoverable `json:"restored,omitempty"`
+	// Lost names the files or the ranges that a salvage has omitted from that volume.
+	Lost volume.Missing `json:"lost,omitzero"`
 }
 
 func (r *Result) add(t *targetState, e catalog.Entry) *Row {

@@ -37,10 +37,11 @@ func (b Backups) choose(ctx context.Context, req backup.RestoreRequest, progress
 		return nil, nil, err
 	}
 	progress = serialized(progress)
+	choose, _ := hostapi.CallsFor(req)
 	choices, errs := each(hosts, func(h *Host) ([]backup.Choice, error) {
 		own := req
 		own.Scope = b.ownPools(req.Scope)
-		return call(ctx, h, hostapi.ChooseBackups, own, progress)
+		return call(ctx, h, choose, own, progress)
 	})
 	// A host that answers can still have the claim's real backups, so its failure must not select older ones elsewhere.
 	if err := errors.Join(errs...); err != nil && len(hosts) > 1 {

@@ -1,12 +1,17 @@
 package dispatch
 
 import (
+	"context"
+	"errors"
+	"io"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/dispatch/hostapi"
 )
 
 func TestHostsMustAgreeOnABackup(t *testing.T) {
@@ -38,6 +43,22 @@ func TestHostsMustAgreeOnABackup(t *testing.T) {
 		}
 		if readers != c.readers || (a.err == nil) != (readers != "") {
 			t.Errorf("%s: readers %q, error %v", name, readers, a.err)
+		}
+	}
+}
+
+func TestAnOlderHostGetsNoSalvage(t *testing.T) {
+	old := &Host{Name: "a", Served: []string{"a"}, Info: hostapi.Info{Targets: []string{"offsite"}}}
+	old.transport = func(_ context.Context, method string, _ []byte) (io.ReadCloser, error) {
+		if method == "ChooseBackups" || method == "RestoreBackups" {
+			t.Errorf("%s would ignore the flag", method)
+		}
+		return nil, admin.ErrNotOffered
+	}
+	req := hostapi.RestoreRequest{RestoreRequest: backup.RestoreRequest{Salvages: true}}
+	for _, isLocal := range []bool{false, true} {
+		if _, err := (Backups{&Fleet{Hosts: []*Host{old}, isLocal: isLocal}}).Restore(t.Context(), req, func(admin.Progress) {}); !errors.Is(err, admin.ErrNotOffered) {
+			t.Errorf("got %v", err)
 		}
 	}
 }

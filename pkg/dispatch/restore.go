@@ -20,8 +20,9 @@ func (b Backups) Restore(ctx context.Context, req hostapi.RestoreRequest, progre
 	if req.To != "" || len(req.Paths) > 0 {
 		return backup.Result{}, hostapi.ErrHostPath
 	}
+	_, restore := hostapi.CallsFor(req.RestoreRequest)
 	if b.Fleet.isLocal {
-		r, err := hostapi.RestoreBackups.CallOver(ctx, b.Fleet.Hosts[0].transport, req, progress)
+		r, err := restore.CallOver(ctx, b.Fleet.Hosts[0].transport, req, progress)
 		if err == nil {
 			release(ctx, b.Fleet.Hosts, req, &r)
 		}
@@ -55,7 +56,7 @@ func (b Backups) Restore(ctx context.Context, req hostapi.RestoreRequest, progre
 		own := req
 		own.Scope = b.ownPools(req.Scope)
 		own.Names, own.Only = parts.names[h], parts.volumes[h]
-		return call(ctx, h, hostapi.RestoreBackups, own, progress)
+		return call(ctx, h, restore, own, progress)
 	})
 	for i, h := range hosts {
 		if err := checkAnswer(h, results[i], h.Served...); err != nil {

@@ -29,6 +29,7 @@ var flags = map[string]string{
 	"from/restore":          "with --replace or --undo: take the data of the volume with this `UUID`",
 	"replace":               "give the claim itself the data of the backup, and move its present data to the trash",
 	"undo/restore":          "go back to the data that --replace has moved to the trash",
+	"salvage":               "restore what is left of a damaged backup, name what is lost, and then exit with 1",
 	"incomplete":            "accept a backup that lacks files",
 	"installation":          "select the backups of the installation with this `NAME`, or of all",
 	"interval":              "`DURATION` of each measurement",

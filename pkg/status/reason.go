@@ -157,7 +157,7 @@ var reasons = map[Reason]struct {
 	BackupIncomplete:      {Warning, "shorten, repair or remove those files, and run `tarn backup run`"},
 	BackupAhead:           {Warning, "restore that backup with --at, or keep the volume's data by running `zfs inherit tarn:backup` on its dataset"},
 	RepositoryChanged:     {Critical, "correct the target's address, or run `tarn backup init --accept`"},
-	RestoreIncomplete:     {Warning, "replace those files, and run `zfs inherit tarn:missing` on the volume's dataset"},
+	RestoreIncomplete:     {Warning, "replace or repair that data, and run `zfs inherit tarn:missing` on the volume's dataset"},
 
 	FailoverUnknown:    {Warning, "see `tarn ha status`"},
 	NoActiveHost:       {Critical, "see `tarn ha status`"},

@@ -30,6 +30,14 @@ func (m *Missing) Add(file string) {
 	}
 }
 
+// MissingOf returns the list of some files, or of ranges of a disk.
+func MissingOf(files []string) (m Missing) {
+	for _, file := range files {
+		m.Add(file)
+	}
+	return m
+}
+
 // Join returns the files of both lists.
 func (m Missing) Join(other Missing) Missing {
 	return Missing{Files: slices.Concat(m.Files, other.Files), HasMore: m.HasMore || other.HasMore}

@@ -100,7 +100,7 @@ var layers = [][]string{
 
 	// Shared types and helpers.
 	{"pkg/auth/grpctls", "pkg/help", "pkg/yamlout"},
-	{"pkg/auth/certs", "pkg/auth/chap", "pkg/backup/secrets", "pkg/backup/segment", "pkg/config/label", "pkg/takeover"},
+	{"pkg/auth/certs", "pkg/auth/chap", "pkg/backup/gaps", "pkg/backup/secrets", "pkg/backup/segment", "pkg/config/label", "pkg/takeover"},
 	{"pkg/directory", "pkg/retention", "pkg/volume"},
 	{"pkg/base/admin", "pkg/base/atomicfile", "pkg/base/hostroot", "pkg/base/input", "pkg/base/limit", "pkg/base/lock", "pkg/base/op", "pkg/base/run"},
 	{"pkg/base/distro", "pkg/base/failpoint", "pkg/base/fault", "pkg/base/lazy", "pkg/base/logtail", "pkg/base/quiet", "pkg/base/retry", "pkg/base/nosignal", "pkg/base/shell", "pkg/base/smallfile", "pkg/base/version"},

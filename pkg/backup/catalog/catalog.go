@@ -52,7 +52,9 @@ type Entry struct {
 }
 
 // New indexes the contents. A backup whose data is gone counts as damaged, unless it is being removed.
-func New(contents Contents) *Catalog {
+func New(contents Contents) *Catalog { return newCatalog(contents, false) }
+
+func newCatalog(contents Contents, acceptsLoss bool) *Catalog {
 	c := &Catalog{Contents: contents, series: map[string]Series{}, origins: findOrigins(contents.Receipts), removing: map[string]bool{}, replaced: map[string]bool{}}
 	receipts := slices.Sorted(maps.Keys(c.Receipts))
 	for _, r := range c.Receipts {
@@ -72,7 +74,7 @@ func New(contents Contents) *Catalog {
 				if tags := c.Data[b.Data]; tags != nil {
 					b.Segments = segmentsOf(tags)
 				}
-				seen[b.ID()], c.series[b.UUID] = true, append(c.series[b.UUID], Entry{Backup: b, Damaged: damaged[b.Data] || c.Data[b.Data] == nil})
+				seen[b.ID()], c.series[b.UUID] = true, append(c.series[b.UUID], Entry{Backup: b, Damaged: damaged[b.Data] && !acceptsLoss || c.Data[b.Data] == nil})
 			}
 		}
 	}
@@ -96,6 +98,7 @@ func (c *Catalog) addVerification(id string, v Verification) {
 		all.Serial, all.Time = v.Serial, v.Time
 	}
 	all.Unrepaired, all.Damaged = cmp.Or(all.Unrepaired, v.Unrepaired), append(all.Damaged, v.Damaged...)
+	all.AddPieces(v.Pieces)
 }
 
 // isHalfRemoved reports whether a backup's data was removed on purpose while its receipt remains. Usually a receipt
@@ -134,7 +137,8 @@ func (c *Catalog) Damage() string {
 		return "the repository is damaged (" + text + "): run `tarn backup verify` on a machine that may delete from it"
 	}
 	if len(c.damagedSnapshots()) > 0 {
-		return "backups have lost data: after the next backups, run `tarn backup verify`, and then `tarn backup forget --damaged`"
+		return "backups have lost data: after the next backups, run `tarn backup verify`, and then `tarn backup forget --damaged`; " +
+			"if a volume is lost too, run `tarn backup restore --salvage`"
 	}
 	if err := c.CheckComplete(); err != nil {
 		return err.Error()

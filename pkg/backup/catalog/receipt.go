@@ -148,6 +148,8 @@ type Verification struct {
 	Unrepaired string `json:"unrepaired,omitempty"`
 	// Damaged lists the restic snapshots that lack data.
 	Damaged []string `json:"damaged,omitempty"`
+	// Pieces has the lengths that a repair has removed from restic's index, and that the salvage of an image needs.
+	Pieces map[string]int64 `json:"pieces,omitempty"`
 	// Replaces lists the receipts of the verifications that came before this one. A simultaneous one stays valid.
 	Replaces []string `json:"replaces,omitempty"`
 }

@@ -110,6 +110,9 @@ func (v View) Choose(sel Selection, rivals []Series, at time.Time) (Series, erro
 	if len(last) == 1 {
 		s = v.seriesOf(last[0].UUID, rivals, at)
 	}
+	if len(s.Undamaged()) == 0 && v.Data[s.Newest().Data] != nil {
+		return nil, fault.New(fault.NotFound, "%s has no sound backup for that time: to get what is left of a damaged one, run `tarn backup restore %s --salvage`", label, s[0].UUID)
+	}
 	if len(s.Undamaged()) == 0 {
 		return nil, fault.New(fault.NotFound, "%s has no sound backup for that time: see `tarn backup list`", label)
 	}

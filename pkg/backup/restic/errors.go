@@ -39,7 +39,7 @@ var remedies = []struct {
 	{regexp.MustCompile(`^Remove\(.*(?i:forbidden|denied)`), allowDeletion},
 	{regexp.MustCompile(`(?i)unauthorized|forbidden|access denied|access key|signature|credentials`), "check the target's credentials and their rights"},
 	{regexp.MustCompile(`<lock/.*invalid data|invalid lock file`), "run `restic unlock --remove-all` while nothing uses the repository"},
-	{regexp.MustCompile(corruption + `|Load\(<data/.*(not exist|no such file|too short|out of bounds|range)`), verifyTarget},
+	{regexp.MustCompile(corruption + `|Unknown blob|Load\(<data/.*(not exist|no such file|too short|out of bounds|range)`), verifyTarget},
 	{regexp.MustCompile(`snapshot.*(not exist|no such file)`), "choose another backup"},
 	{regexp.MustCompile(`file name too long`), "shorten that path to less than 4,000 bytes"},
 	{regexp.MustCompile(`xattr.*argument list too long`), "shorten that file's list of extended attributes"},

@@ -128,7 +128,8 @@ func (r *Repository) readFile(ctx context.Context, id, name string, listedBytes 
 	}
 	var got int64
 	counter := writerFunc(func(p []byte) (int, error) {
-		if got += int64(len(p)); got > listedBytes {
+		got += int64(len(p))
+		if got > listedBytes {
 			return 0, fmt.Errorf("the file has more than the %d bytes of the backup: choose another backup", listedBytes)
 		}
 		return len(p), nil

@@ -26,12 +26,18 @@ func (r *Repository) RestoreFiles(ctx context.Context, id string, m Mount, p Pro
 	if err := checkIDs(id); err != nil {
 		return err
 	}
-	args := []string{"restore", id, "--json", "--sparse", "--include=/" + filesName}
-	out, err := r.restore(ctx, command{args: append(args, "--target=."), mount: m, progress: p})
+	return r.restoreFiles(ctx, id, command{}, m, p)
+}
+
+// restoreFiles completes a command that has only further arguments, their input and the receivers of lines.
+func (r *Repository) restoreFiles(ctx context.Context, id string, c command, m Mount, p Progress) error {
+	args := append([]string{"restore", id, "--json", "--sparse", "--include=/" + filesName}, c.args...)
+	c.args, c.mount, c.progress = append(args, "--target=."), m, p
+	out, err := r.restore(ctx, c)
 	if ctx.Err() == nil && out.lacksOnlyUnfitFiles() {
 		// restic saves with relative paths, but restores with absolute ones.
-		args = append(args, "--target="+shortDir, "--overwrite=if-changed")
-		out, err = r.restore(ctx, command{args: args, mount: alsoInShortDir(m)})
+		c.args, c.mount, c.progress = append(args, "--target="+shortDir, "--overwrite=if-changed"), alsoInShortDir(m), nil
+		out, err = r.restore(ctx, c)
 	}
 	switch {
 	case ctx.Err() == nil && out.lacksOnlyUnfitFiles():

@@ -21,6 +21,8 @@ type foundSegments struct {
 	want   segment.Stored
 	mu     sync.Mutex
 	layout segment.Layout
+	// damaged has the offsets of the segments that a salvage omits. Their files are too short.
+	damaged map[int64]bool
 }
 
 func expectSegments(want segment.Stored) (*foundSegments, error) {
@@ -34,7 +36,7 @@ func (f *foundSegments) add(file string, length int64, mtime time.Time) (offset 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	offset, ok := segment.ParsePath(file)
-	if !ok || length != f.layout.Length(offset) {
+	if !ok || length != f.layout.Length(offset) && !f.damaged[offset] {
 		return 0, fmt.Errorf("the file %q with %d bytes is not a segment of the disk: choose another backup", shorten(file), length)
 	}
 	f.layout.Segments = append(f.layout.Segments, segment.Segment{Offset: offset, Version: mtime.UnixNano()})
@@ -55,16 +57,19 @@ func (r *Repository) ListSegments(ctx context.Context, from segment.Stored) (seg
 	if err != nil {
 		return segment.Layout{}, err
 	}
-	_, err = r.read(ctx, found.compare, entriesOf(command{args: []string{"ls", "--json", from.ID}}, func(e entry) (err error) {
-		if e.Type == "file" && e.Path != sizePath {
-			_, err = found.add(e.Path, e.Size, e.Mtime)
-		}
-		return err
-	}))
-	if err != nil {
+	if _, err := r.read(ctx, found.compare, found.listing()); err != nil {
 		return segment.Layout{}, err
 	}
 	return found.layout, nil
+}
+
+func (f *foundSegments) listing() source {
+	return entriesOf(command{args: []string{"ls", "--json", f.want.ID}}, func(e entry) (err error) {
+		if e.Type == "file" && e.Path != sizePath {
+			_, err = f.add(e.Path, e.Size, e.Mtime)
+		}
+		return err
+	})
 }
 
 // ModifiedSegments returns the offsets of the segments that two snapshots both have, but with different content.
@@ -122,7 +127,11 @@ func (r *Repository) ReadSegments(ctx context.Context, from segment.Stored, writ
 	if err != nil {
 		return err
 	}
-	_, err = r.read(ctx, found.compare, dumpsOf(from, func(stream io.Reader) error { return found.unpack(stream, write) })...)
+	return r.readSegments(ctx, found, write)
+}
+
+func (r *Repository) readSegments(ctx context.Context, found *foundSegments, write func(offset int64, content io.Reader) error) error {
+	_, err := r.read(ctx, found.compare, dumpsOf(found.want, func(stream io.Reader) error { return found.unpack(stream, write) })...)
 	return err
 }
 
@@ -148,7 +157,7 @@ func (f *foundSegments) unpack(stream io.Reader, write func(offset int64, conten
 			continue
 		}
 		offset, err := f.add("/"+h.Name, h.Size, h.ModTime)
-		if err == nil {
+		if err == nil && !f.damaged[offset] {
 			err = write(offset, archive)
 		}
 		if err != nil {

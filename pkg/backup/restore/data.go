@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/gaps"
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/backup/segment"
 	"github.com/tarn-csi/tarn/pkg/backup/target"
@@ -23,6 +24,8 @@ type data struct {
 	repository target.Repository
 	backup     catalog.Backup
 	progress   restic.Progress
+	// salvage can be nil.
+	salvage *Salvage
 }
 
 // writeTo fills an empty dataset. It reports whether a disk has only zeros.
@@ -55,20 +58,36 @@ func (d data) writeUncompressed(ctx context.Context, dataset string) error {
 	return d.zfs.SetAll(ctx, dataset, []zfs.Setting{{Name: "compression", Value: "off"}})
 }
 
-// writeFiles records the missing files on the dataset, so that no volume exists without that record.
-func (d data) writeFiles(ctx context.Context, dataset string) error {
-	missing := d.backup.Missing
-	err := d.repository.RestoreFiles(ctx, d.backup.Data, func(dir string) error { return d.zfs.MountAt(ctx, dataset, dir) }, d.progress)
+func (d data) writeFiles(ctx context.Context, dataset string) (err error) {
+	mount := func(dir string) error { return d.zfs.MountAt(ctx, dataset, dir) }
+	if d.salvage == nil {
+		err = d.repository.RestoreFiles(ctx, d.backup.Data, mount, d.progress)
+	} else {
+		d.salvage.Lost, err = d.repository.SalvageFiles(ctx, d.backup.Data, mount, d.progress)
+	}
+	missing := d.missing()
 	if incomplete, ok := errors.AsType[*restic.IncompleteError](err); ok {
 		missing, err = missing.Join(incomplete.Missing), nil
 	}
-	if err == nil && !missing.IsZero() {
-		err = d.zfs.SetAll(ctx, dataset, []zfs.Setting{{Name: volume.PropMissing, Value: missing.String()}})
+	if err == nil {
+		err = d.record(ctx, dataset, missing)
 	}
 	if err != nil {
 		return err
 	}
 	return d.zfs.Sync(ctx, dataset) // the quota depends on the final size
+}
+
+func (d data) missing() volume.Missing {
+	return volume.MissingOf(d.salvage.lost()).Join(d.backup.Missing)
+}
+
+// record names the missing data on the dataset, so that no volume exists without that record.
+func (d data) record(ctx context.Context, dataset string, missing volume.Missing) error {
+	if missing.IsZero() {
+		return nil
+	}
+	return d.zfs.SetAll(ctx, dataset, []zfs.Setting{{Name: volume.PropMissing, Value: missing.String()}})
 }
 
 // writeDisk bypasses the page cache, whose writeback sends each page to the zvol by itself. Near a quota, ZFS accepts
@@ -92,15 +111,25 @@ func (d data) writeDisk(ctx context.Context, zvol string) (isBlank bool, err err
 		write = d.writeSegments
 	}
 	hasData, err := write(ctx, device, buffer)
+	if err == nil {
+		err = d.record(ctx, zvol, d.missing())
+	}
 	if err != nil {
 		return false, err
 	}
-	return !hasData, writeError(device.Sync())
+	// A node formats a blank disk, which would hide that its data is lost.
+	return !hasData && d.missing().IsZero(), writeError(device.Sync())
 }
 
 func (d data) writeImage(ctx context.Context, disk io.WriterAt, buffer []byte) (hasData bool, err error) {
 	w := &sparseWriter{to: disk, buffer: buffer[:0:chunkBytes], progress: d.progress}
-	err = d.repository.ReadImage(ctx, d.backup.Data, d.backup.DataBytes, w)
+	if d.salvage == nil {
+		err = d.repository.ReadImage(ctx, d.backup.Data, d.backup.DataBytes, w)
+	} else {
+		var lost gaps.List
+		lost, err = d.repository.SalvageImage(ctx, d.backup.Data, d.backup.DataBytes, d.salvage.Pieces, w)
+		d.salvage.Lost = lost.Names(restic.LostCause)
+	}
 	if err != nil && w.err == nil {
 		return false, err
 	}

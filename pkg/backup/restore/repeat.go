@@ -37,7 +37,7 @@ func (h *Host) identify(ctx context.Context, req *provision.FillRequest, b catal
 		return nil, err
 	}
 	for n := range maxCopies {
-		owner.Volume = copyName(b, owner, n)
+		owner.Volume = copyName(b, owner, n, o.Salvage != nil)
 		req.Name, req.Owner = owner.Volume, owner
 		if v, isIntact, err := h.Inspect(ctx, req.ID()); err != nil || v == nil || isIntact && v.Params.Encrypted == req.Params.Encrypted {
 			return v, err
@@ -69,9 +69,13 @@ func ownerFor(b catalog.Backup, as string) (volume.Owner, error) {
 }
 
 // copyName returns the name for a claim's copy of a backup, after n earlier ones. The backups of an idle volume
-// give the same name.
-func copyName(b catalog.Backup, o volume.Owner, n int) string {
-	sum := sha256.Sum256([]byte(b.Data + " " + o.String() + strings.Repeat(" again", n)))
+// give the same name. A salvage gives another, so that its copy never stands in for that of a healed backup.
+func copyName(b catalog.Backup, o volume.Owner, n int, isSalvage bool) string {
+	text := b.Data + " " + o.String() + strings.Repeat(" again", n)
+	if isSalvage {
+		text += " salvaged"
+	}
+	sum := sha256.Sum256([]byte(text))
 	return fmt.Sprintf("%s%x", catalog.CopyPrefix, sum[:8])
 }
 

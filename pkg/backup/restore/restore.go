@@ -82,6 +82,23 @@ type Options struct {
 	IsByName bool   `json:"-"`
 	// Attempts has the unfinished restores, for Begin and End.
 	Attempts Attempts `json:"-"`
+	// Salvage is nil unless the user accepts a volume without the data that the repository has lost.
+	Salvage *Salvage `json:"-"`
+}
+
+// Salvage describes the restore of a damaged backup.
+type Salvage struct {
+	// Pieces comes from the last verification.
+	Pieces restic.Pieces
+	// Lost receives the names of the omitted files, or of the ranges of a disk that have zeros instead.
+	Lost []string
+}
+
+func (s *Salvage) lost() []string {
+	if s == nil {
+		return nil
+	}
+	return s.Lost
 }
 
 // ErrCanceled is the cause with which a user ends a restore for good.
@@ -128,7 +145,7 @@ func (h *Host) Restore(ctx context.Context, t *target.Target, b catalog.Backup, 
 		}
 	}()
 	req.Write = func(ctx context.Context, dataset string) (isBlank bool, err error) {
-		if isBlank, err = (data{h.ZFS, t.Repository, b, progress}).writeTo(ctx, dataset); err == nil {
+		if isBlank, err = (data{h.ZFS, t.Repository, b, progress, o.Salvage}).writeTo(ctx, dataset); err == nil {
 			unlock, err = h.finishing.Lock(ctx, req.ID().String())
 		}
 		return isBlank, err
@@ -137,6 +154,9 @@ func (h *Host) Restore(ctx context.Context, t *target.Target, b catalog.Backup, 
 		return nil, false, err
 	}
 	h.Pools.Log(req.ID()).WithField("backup", b.Time).WithField("target", t.Name).Info("restored volume")
+	for _, part := range o.Salvage.lost() {
+		h.Pools.Log(req.ID()).WithField("part", part).Warn("salvaged volume lacks data")
+	}
 	if v, err = h.load(ctx, req.ID()); err == nil {
 		h.markUnwritten(ctx, p, v)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/backup/segment"
 )
 
@@ -18,7 +19,7 @@ func (d data) writeSegments(ctx context.Context, disk io.WriterAt, buffer []byte
 	}
 	var mu sync.Mutex
 	var done int64
-	err = d.repository.ReadSegments(ctx, d.backup.StoredSegments(), func(offset int64, content io.Reader) error {
+	write := func(offset int64, content io.Reader) error {
 		w := &sparseWriter{to: disk, buffer: <-free, offset: offset, progress: func(int64) {}}
 		defer func() { free <- w.buffer[:0] }()
 		if _, err := io.Copy(w, content); err != nil && w.err == nil {
@@ -33,6 +34,12 @@ func (d data) writeSegments(ctx context.Context, disk io.WriterAt, buffer []byte
 			d.progress(min(done, d.backup.DataBytes))
 		}
 		return nil
-	})
+	}
+	if d.salvage == nil {
+		err = d.repository.ReadSegments(ctx, d.backup.StoredSegments(), write)
+		return hasData, err
+	}
+	lost, err := d.repository.SalvageSegments(ctx, d.backup.StoredSegments(), write)
+	d.salvage.Lost = lost.Names(restic.LostCause)
 	return hasData, err
 }

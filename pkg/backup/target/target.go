@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/gaps"
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/backup/segment"
 )
@@ -39,6 +40,10 @@ type Repository interface {
 	ExtractBytes(ctx context.Context, id string, paths []string, dir string) (int64, error)
 	ListFiles(ctx context.Context, id, top string, recursive bool, visit func(*tar.Header) error) error
 	ReadFiles(ctx context.Context, id, top string, visit func(*tar.Header, io.Reader) error) error
+	SalvageFiles(ctx context.Context, id string, m restic.Mount, p restic.Progress) (lost []string, _ error)
+	SalvageImage(ctx context.Context, id string, size int64, recorded restic.Pieces, to io.Writer) (gaps.List, error)
+	SalvageSegments(ctx context.Context, from segment.Stored, write func(offset int64, content io.Reader) error) (gaps.List, error)
+	PiecesIn(ctx context.Context, d restic.Damage) (restic.Pieces, error)
 	Forget(ctx context.Context, ids []string) error
 	Unlock(ctx context.Context) error
 	Prune(ctx context.Context) error

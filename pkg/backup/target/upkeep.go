@@ -1,6 +1,7 @@
 package target
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 )
 
@@ -83,7 +85,7 @@ func (t *Target) Verify(ctx context.Context, subset string, now time.Time, alone
 		return nil, fmt.Errorf("cannot verify backup target %s: %w", t.Name, err)
 	}
 	save := func(unrepaired string, damaged []string) error {
-		v = catalog.Verification{Serial: catalog.NextSerial(v.Serial, now), Time: now.UTC(), Unrepaired: unrepaired, Damaged: damaged, Replaces: v.Replaces}
+		v.Serial, v.Time, v.Unrepaired, v.Damaged = catalog.NextSerial(v.Serial, now), now.UTC(), unrepaired, damaged
 		id, err := t.save(ctx, catalog.Receipt{Verification: &v})
 		if err == nil {
 			v.Replaces = append(slices.Clip(v.Replaces), id)
@@ -92,10 +94,15 @@ func (t *Target) Verify(ctx context.Context, subset string, now time.Time, alone
 	}
 	var damaged []string
 	if damage.Text != "" {
+		var pieces restic.Pieces
+		if c.HasImages() {
+			pieces, err = t.Repository.PiecesIn(ctx, damage)
+		}
+		v.AddPieces(pieces)
 		// Save the finding first, so that it outlasts an interrupted repair. A damaged index can make that save fail,
-		// so the repair runs in any case.
+		// so the repair runs all the same.
 		unsaved := save(damage.Text, v.Damaged)
-		if err = t.CheckDeletable(); err == nil {
+		if err = cmp.Or(err, t.CheckDeletable()); err == nil {
 			err = alone(func() (err error) {
 				damaged, err = t.Repository.Repair(ctx, damage)
 				return err
@@ -105,6 +112,9 @@ func (t *Target) Verify(ctx context.Context, subset string, now time.Time, alone
 			_, unread := t.Load(ctx)
 			return nil, errors.Join(fmt.Errorf("cannot repair the damage in backup target %s (%s): %w", t.Name, damage.Text, err), unsaved, unread)
 		}
+	}
+	if len(damaged) == 0 {
+		v.Pieces = nil
 	}
 	if err := errors.Join(save("", damaged), t.rescue(ctx, c, damaged)); err != nil {
 		return nil, err

@@ -19,6 +19,8 @@ var (
 	RunBackups     = BackupCall[backup.Scope]{"backup/run", (*backup.Service).BackUp}
 	ListBackups    = BackupCall[backup.Scope]{"backup/list", (*backup.Service).List}
 	RestoreBackups = BackupCall[backup.RestoreRequest]{"backup/restore", (*backup.Service).Restore}
+	// SalvageBackups has its own name, so that an older daemon refuses it.
+	SalvageBackups = BackupCall[backup.RestoreRequest]{"backup/salvage", (*backup.Service).Restore}
 	VerifyBackups  = BackupCall[backup.VerifyRequest]{"backup/verify", (*backup.Service).Verify}
 	ForgetBackups  = BackupCall[backup.ForgetRequest]{"backup/forget", (*backup.Service).Forget}
 	// ReviewBackups serves `tarn check`.
@@ -31,6 +33,7 @@ func HandleBackups(commands *admin.Server, s *backup.Service) {
 	RunBackups.handle(commands, s)
 	ListBackups.handle(commands, s)
 	RestoreBackups.handle(commands, s)
+	SalvageBackups.handle(commands, s)
 	VerifyBackups.handle(commands, s)
 	ForgetBackups.handle(commands, s)
 	ReviewBackups.handle(commands, s)

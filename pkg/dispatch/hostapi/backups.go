@@ -16,6 +16,7 @@ func (h Host) handleBackups(on *admin.Server) {
 	handleScoped(h, on, VerifyBackups, func(r *backup.VerifyRequest) *backup.Scope { return &r.Scope }, b.Verify)
 	handleScoped(h, on, ForgetBackups, func(r *backup.ForgetRequest) *backup.Scope { return &r.Scope }, h.forget)
 	handleScoped(h, on, ChooseBackups, func(r *backup.RestoreRequest) *backup.Scope { return &r.Scope }, b.Choose)
+	handleScoped(h, on, ChooseSalvage, func(r *backup.RestoreRequest) *backup.Scope { return &r.Scope }, b.Choose)
 	h.handleRestores(on)
 	h.handleReplacements(on)
 	h.handleRestored(on)

@@ -72,6 +72,20 @@ const (
 	CancelRestore  admin.Method[string, admin.None, bool]                               = "CancelRestore"
 )
 
+// These calls take the place of ChooseBackups and RestoreBackups for a salvage, so that an older host refuses it.
+const (
+	ChooseSalvage  admin.Method[backup.RestoreRequest, admin.Progress, []backup.Choice] = "ChooseSalvage"
+	SalvageBackups BackupCall[RestoreRequest]                                           = "SalvageBackups"
+)
+
+// CallsFor returns the calls that choose and restore the backups of a request.
+func CallsFor(r backup.RestoreRequest) (choose admin.Method[backup.RestoreRequest, admin.Progress, []backup.Choice], restore BackupCall[RestoreRequest]) {
+	if r.Salvages {
+		return ChooseSalvage, SalvageBackups
+	}
+	return ChooseBackups, RestoreBackups
+}
+
 // Info is what a host answers from memory.
 type Info struct {
 	Version string `json:"version"`

@@ -19,6 +19,7 @@ var ErrHostPath = fault.New(fault.Invalid, "--to names a directory of the storag
 
 func (h Host) handleRestores(on *admin.Server) {
 	handleScoped(h, on, RestoreBackups, func(r *RestoreRequest) *backup.Scope { return &r.Scope }, h.restore)
+	handleScoped(h, on, SalvageBackups, func(r *RestoreRequest) *backup.Scope { return &r.Scope }, h.restore)
 	FollowRestore.Handle(on, func(ctx context.Context, key string, progress backup.Progress) (backup.Result, error) {
 		if err := h.dropStaleResult(ctx, key); err != nil {
 			return backup.Result{}, err

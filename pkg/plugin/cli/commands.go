@@ -74,7 +74,7 @@ var commands = []command{
 	{path: "backup init", passed: "target host accept" + formats},
 	{path: "backup run", operands: "[CLAIM...]", passed: "target host" + formats, scope: givenNamespace, traits: live},
 	{path: "backup list", operands: "[CLAIM...]", passed: repository + formats, scope: currentNamespace, traits: inspects},
-	{path: "backup restore", operands: "[CLAIM...]", passed: "all as/restore at cancel dry-run from/restore incomplete plaintext/restore replace storage-class to-kms to-pool undo/restore yes" + repository + formats,
+	{path: "backup restore", operands: "[CLAIM...]", passed: "all as/restore at cancel dry-run from/restore incomplete plaintext/restore replace salvage storage-class to-kms to-pool undo/restore yes" + repository + formats,
 		own: "apply detach path pv-only to", scope: givenNamespace, run: (*call).restore},
 	{path: "backup discard", operands: "CLAIM", own: "dry-run yes", traits: needsRemote | destroys, run: (*call).discard},
 	{path: "backup verify", operands: "[CLAIM...]", passed: "subset" + repository + formats, scope: optionalNamespace},

@@ -99,7 +99,7 @@ func (c *call) planRestore(ctx context.Context) (plan restorePlan, err error) {
 			plan.newest = b.Time
 		}
 		pool := cmp.Or(c.flag("to-pool"), path.Dir(b.Volume))
-		origin := append([]string{"backup", b.Data}, formatFlags(c.cmd.Flags(), "to-pool to-kms plaintext")...)
+		origin := append([]string{"backup", b.Data}, formatFlags(c.cmd.Flags(), "to-pool to-kms plaintext salvage")...)
 		w := apply.Wish{Source: b.Owner, Claim: apply.Rename(b.Owner, c.flag("as")), Origin: strings.Join(origin, " ")}
 		if c.flag("as") == "" {
 			w.Handle = pool + "/" + path.Base(b.Volume)

@@ -36,8 +36,8 @@ type Repository struct {
 	Parents []restic.Parent
 	// Each save of files reports that it lacks Unreadable, and each restore of files that it lacks Unwritable.
 	Unreadable, Unwritable volume.Missing
-	// NoFUSE is the result of CheckFUSE.
-	NoFUSE error
+	// NoFUSE is the result of CheckFUSE, and IndexErr the error of PiecesIn.
+	NoFUSE, IndexErr error
 }
 
 // store is what all connections share. As in restic, snapshots with equal content share one blob.
@@ -161,7 +161,7 @@ func (r *Repository) Read(id string) ([]byte, error) {
 	defer r.mu.Unlock()
 	s, ok := r.Stored[id]
 	if !ok || r.Rotten[s.Content] || r.Lost[s.Content] {
-		return nil, fmt.Errorf("cannot load snapshot %.8s", id)
+		return nil, fmt.Errorf("cannot load snapshot %.8s: %w", id, restic.ErrDamaged)
 	}
 	return append([]byte(s.Content), make([]byte, s.Size-len(s.Content))...), nil
 }
