@@ -457,6 +457,13 @@ groups:
         annotations:
           summary: Backups on {{ or $labels.storage_host $labels.instance }} lack files
           description: Run `tarn check` there for the names of the files.
+      - alert: TarnDiskUnreadable
+        expr: tarn_problems{reason="DiskUnreadable"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Disks on {{ or $labels.storage_host $labels.instance }} have unreadable blocks
+          description: A backup could not read them. Run `tarn check` there for the volumes and the ranges.
       - alert: TarnBackupAhead
         expr: tarn_problems{reason="BackupAhead"} > 0
         for: 15m

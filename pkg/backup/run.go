@@ -121,6 +121,7 @@ func (c *command) add(o capture.Outcome) {
 	if c.result.fail(o.Err); o.Backup != nil {
 		c.result.add(c.target, catalog.Entry{Backup: *o.Backup}).Unchanged = o.IsIdle
 		c.result.fail(o.Backup.CheckComplete())
+		c.result.warn(o.Backup.UnreadableWarning())
 	}
 }
 

@@ -112,7 +112,7 @@ func (s *Service) Status() (list []report.BackupTarget) {
 		}
 		list = append(list, report.BackupTarget{
 			Name: t.Name, Failure: report.ErrorText(failure), RetentionFailure: report.ErrorText(cmp.Or(t.expiryErr, t.upkeepErr)),
-			Damage: cmp.Or(t.Damage(), t.Mismatch(s.cfg.Now())), Incomplete: t.Incomplete(), Change: report.ErrorText(t.changeErr),
+			Damage: cmp.Or(t.Damage(), t.Mismatch(s.cfg.Now())), Incomplete: t.Incomplete(), Unreadable: t.Unreadable(), Change: report.ErrorText(t.changeErr),
 		})
 		t.mu.Unlock()
 	}

@@ -17,9 +17,9 @@ func IsBackupOverdue(b report.Backup, now time.Time) bool {
 }
 
 func examineBackups(targets []report.BackupTarget, r *report.Reconcile, now time.Time) (l Results) {
-	incomplete := map[string]map[string]string{}
+	byName := map[string]report.BackupTarget{}
 	for _, t := range targets {
-		incomplete[t.Name] = t.Incomplete
+		byName[t.Name] = t
 		name := "backup target " + t.Name
 		l = append(l,
 			rule(name, when(t.Damage != "", BackupDamaged, name+" damaged", "%s", t.Damage)),
@@ -34,7 +34,7 @@ func examineBackups(targets []report.BackupTarget, r *report.Reconcile, now time
 		for i := range p.Volumes {
 			e := &p.Volumes[i].Entry
 			if e.Backup != (report.Backup{}) {
-				l = append(l, examineBackup(e, incomplete[e.Backup.Target][e.UUID], now).unknownIf(isInaccessible(p)))
+				l = append(l, examineBackup(e, byName[e.Backup.Target], now).unknownIf(isInaccessible(p)))
 			}
 			if !e.Backup.Ahead.IsZero() {
 				l = append(l, examineAhead(e))
@@ -50,12 +50,13 @@ func examineBackups(targets []report.BackupTarget, r *report.Reconcile, now time
 }
 
 // examineBackup uses no condition of the volume, because that would make its CSI health abnormal.
-func examineBackup(e *report.Entry, incomplete string, now time.Time) Result {
+func examineBackup(e *report.Entry, t report.BackupTarget, now time.Time) Result {
 	const summary = "without a current backup"
-	b := e.Backup
+	b, incomplete, unreadable := e.Backup, t.Incomplete[e.UUID], t.Unreadable[e.UUID]
 	isOverdue, since := IsBackupOverdue(b, now), b.LastOrSince().UTC().Format(time.RFC3339)
 	r := rule("volume "+e.ID,
 		when(b.PolicyError != "", BackupOverdue, summary, "volume %s gets no backups or scheduled snapshots: %s", e.ID, b.PolicyError),
+		when(unreadable != "", DiskUnreadable, "with unreadable blocks", "%s", unreadable),
 		when(incomplete != "", BackupIncomplete, "with an incomplete backup", "%s", incomplete),
 		when(isOverdue && b.Last.IsZero(), BackupOverdue, summary, "volume %s has waited for its first backup to %s since %s", e.ID, b.Target, since),
 		when(isOverdue, BackupOverdue, summary, "the last backup of volume %s to %s is from %s", e.ID, b.Target, since))

@@ -257,6 +257,10 @@ var table = []row{
 	{"BackupIncomplete", warning, "1 volume with an incomplete backup", ofHost, lacksFiles("offsite", "its UUID")},
 	{"", "good", "healthy", ofHost, lacksFiles("former", "its UUID")},
 	{"", "good", "healthy", ofHost, lacksFiles("offsite", "the UUID of a deleted volume")},
+	{"DiskUnreadable", warning, "1 volume with unreadable blocks", ofHost, func(s *state) {
+		lacksFiles("offsite", "its UUID")(s)
+		s.target.Unreadable = s.target.Incomplete
+	}},
 	{"BackupAhead", warning, "1 volume behind a backup", ofHost, func(s *state) { s.volume.Backup.Ahead = time.Unix(1, 0) }},
 	{"RestoreIncomplete", warning, "1 volume restored in part", ofHost, func(s *state) { s.volume.MissingFiles = "the cause" }},
 	{"RepositoryChanged", critical, "backup target offsite has another repository", ofHost, func(s *state) { s.target.Change = "the cause" }},

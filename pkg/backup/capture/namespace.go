@@ -121,6 +121,9 @@ func (r *run) saveOlderState(ctx context.Context, it *item) {
 // moveBookmark may precede the receipt, because a bookmark counts only if a receipt has its GUID. For segments it
 // follows the receipt, because a failure between the two would otherwise cost a read of all data.
 func (r *run) moveBookmark(ctx context.Context, it *item, snapshot string) {
+	if it.draft.HasSegments() && !it.draft.IsComplete() {
+		return // the next backup needs the last complete one as its parent
+	}
 	v, hasBookmark := it.Volume, it.bookmark.Name != ""
 	err := r.Pools.ChangeHistory("backup", r.Pool.Name).Do(ctx, func(ctx context.Context) error {
 		if hasBookmark {

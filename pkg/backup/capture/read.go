@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"os"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/backup/gaps"
 	"github.com/tarn-csi/tarn/pkg/backup/incremental"
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
@@ -104,11 +107,12 @@ func (r *run) saveDevice(ctx context.Context, it *item, snapshot string, device 
 	progress, log := r.progressOf(it), r.Pools.Log(it.Volume.ID)
 	if r.Target.UsesSegments {
 		b, err := incremental.Disk{
-			ZFS: r.ZFS, Repository: r.Target.Repository, Snapshot: snapshot, Device: device, Bookmark: it.bookmark,
+			ZFS: r.ZFS, Repository: r.Target.Repository, Snapshot: snapshot, Device: gaps.NewReader(device), Bookmark: it.bookmark,
 			Draft: it.draft, Series: it.series, Progress: progress, Log: log,
 		}.Save(ctx)
 		if err == nil {
-			if !it.mayDiffer() && b.Audits.Last.Equal(b.Time) && !b.Audits.HasRecentMismatch(b.Time) {
+			isCleanAudit := b.Audits.Last.Equal(b.Time) && !b.Audits.HasRecentMismatch(b.Time)
+			if !it.mayDiffer() && b.IsComplete() && (isCleanAudit || b.Segments.IsIncremental) {
 				b.SameAs = it.series.Sound().Newest().Content()
 			}
 			it.draft = b
@@ -118,8 +122,22 @@ func (r *run) saveDevice(ctx context.Context, it *item, snapshot string, device 
 		}
 		log.WithError(err).Warn("saving a disk as an image")
 	}
-	saved, err := r.Target.Repository.SaveImage(ctx, device, it.draft.DataBytes, it.draft.Tags(), progress)
-	it.draft.SetData(saved.ID, saved.ReadBytes, saved.UploadedBytes)
+	return r.saveImage(ctx, it, device, progress)
+}
+
+// saveImage lets restic read the device itself, which is faster, unless the disk has an unreadable block.
+func (r *run) saveImage(ctx context.Context, it *item, device *os.File, progress restic.Progress) (err error) {
+	b, to, hasGaps := &it.draft, r.Target.Repository, !it.series.Newest().Unreadable.IsZero()
+	var saved restic.Saved
+	if !hasGaps {
+		saved, err = to.SaveImage(ctx, device, b.DataBytes, b.Tags(), progress)
+	}
+	if hasGaps || errors.Is(err, unix.EIO) {
+		disk := gaps.NewReader(device)
+		saved, err = to.SaveImageFrom(ctx, disk, b.DataBytes, b.Tags(), progress)
+		b.SetGaps(disk.Gaps(), nil)
+	}
+	b.SetData(saved.ID, saved.ReadBytes, saved.UploadedBytes)
 	return err
 }
 

@@ -25,6 +25,16 @@ func (s Series) Undamaged() Series {
 
 // Incomplete returns the text of CheckComplete for each volume whose newest backup lacks files, by the volume's UUID.
 func Incomplete(receipts map[string]Receipt) map[string]string {
+	texts := map[string]string{}
+	for uuid, b := range newestBackups(receipts) {
+		if err := b.CheckComplete(); err != nil {
+			texts[uuid] = err.Error()
+		}
+	}
+	return texts
+}
+
+func newestBackups(receipts map[string]Receipt) map[string]*Backup {
 	newest := map[string]*Backup{}
 	for _, r := range receipts {
 		for i := range r.Backups {
@@ -34,13 +44,7 @@ func Incomplete(receipts map[string]Receipt) map[string]string {
 			}
 		}
 	}
-	texts := map[string]string{}
-	for uuid, b := range newest {
-		if err := b.CheckComplete(); err != nil {
-			texts[uuid] = err.Error()
-		}
-	}
-	return texts
+	return newest
 }
 
 // Split returns the receipts to save for r. Incomplete backups get their own, because version 0.4.0 does not read

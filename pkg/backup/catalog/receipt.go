@@ -102,8 +102,10 @@ type Additions struct {
 	Since time.Time  `json:"since,omitzero"`
 	// Frozen bounds the instant of a filesystem's ZFS snapshot. Without it, the next backup reads all files.
 	Frozen Span `json:"frozen,omitzero"`
-	// Missing names the files that restic could not read.
+	// Missing names the files that restic could not read, or the ranges of a disk that the backup has as zeros.
 	Missing volume.Missing `json:"missing,omitzero"`
+	// Unreadable names the ranges of a disk that the pool could not read, including those that the parent had.
+	Unreadable volume.Missing `json:"unreadable,omitzero"`
 	// Transfer is nil for a backup of version 0.4.0.
 	Transfer *Transfer `json:"transfer,omitempty"`
 	Segments Segments  `json:"segments,omitzero"`

@@ -6,13 +6,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/backup/gaps"
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/backup/segment"
 	"github.com/tarn-csi/tarn/pkg/backup/target"
@@ -41,9 +41,9 @@ func Check(ctx context.Context, z ZFS, to target.Repository, isEncrypted bool) e
 type Disk struct {
 	ZFS        ZFS
 	Repository target.Repository
-	// Device has the content of Snapshot.
+	// Device has the content of Snapshot. Each of its gaps makes the backup incomplete.
 	Snapshot string
-	Device   *os.File
+	Device   *gaps.Reader
 	// Bookmark is zero if the volume has none.
 	Bookmark zfs.Dataset
 	// Draft is the backup without its data, and Series has the earlier ones.
@@ -65,7 +65,7 @@ func (d Disk) Save(ctx context.Context) (catalog.Backup, error) {
 		}
 		d.Log.WithError(err).Warn("reading all data of a disk")
 	}
-	allocated, err := d.allocated(ctx)
+	allocated, _, err := d.allocated(ctx)
 	if err != nil {
 		return d.Draft, err
 	}
@@ -113,23 +113,44 @@ func (d Disk) predict(ctx context.Context, parent catalog.Backup) (segment.Layou
 	return d.applyStream(ctx, base, d.Bookmark.Name, guid)
 }
 
-// allocated returns the layout that a full stream gives.
-func (d Disk) allocated(ctx context.Context) (segment.Layout, error) {
-	l, err := d.applyStream(ctx, segment.Layout{}, "", 0)
-	if errors.Is(err, sendstream.ErrUnsupported) {
-		err = fmt.Errorf("%w: %w", ErrUnavailable, err)
+// allocated returns the layout that a full stream gives. An unreadable block ends that stream, so the layout then comes
+// from reading the whole disk. It includes the segments with the unreadable parts.
+func (d Disk) allocated(ctx context.Context) (_ segment.Layout, unreadable gaps.List, _ error) {
+	l, failure := d.applyStream(ctx, segment.Layout{}, "", 0)
+	if errors.Is(failure, sendstream.ErrUnsupported) {
+		return l, nil, fmt.Errorf("%w: %w", ErrUnavailable, failure)
 	}
-	return l, err
+	if failure == nil || ctx.Err() != nil {
+		return l, nil, failure
+	}
+	update, _, err := d.newUpdate(segment.Layout{})
+	if err == nil {
+		unreadable, err = gaps.Scan(ctx, d.Device.Disk, d.Draft.DataBytes, update.Write)
+	}
+	if err != nil || len(unreadable) == 0 {
+		return l, nil, errors.Join(failure, err)
+	}
+	l, err = update.Layout(ctx, d.Device)
+	return l, unreadable, err
+}
+
+// newUpdate also returns the GUID of the snapshot.
+func (d Disk) newUpdate(base segment.Layout) (*segment.Update, uint64, error) {
+	guid, err := strconv.ParseUint(d.Draft.GUID, 10, 64)
+	if err != nil {
+		return nil, 0, fmt.Errorf("cannot read the GUID of %s: %w", d.Snapshot, err)
+	}
+	return segment.NewUpdate(base, d.Draft.DataBytes, segment.VersionOf(guid)), guid, nil
 }
 
 // applyStream requires fromGUID in the stream itself, because the bookmark may have changed since the run began.
 // Ranges from another base would spoil this backup and all later ones.
 func (d Disk) applyStream(ctx context.Context, base segment.Layout, from string, fromGUID uint64) (segment.Layout, error) {
-	guid, err := strconv.ParseUint(d.Draft.GUID, 10, 64)
+	update, guid, err := d.newUpdate(base)
 	if err != nil {
-		return segment.Layout{}, fmt.Errorf("cannot read the GUID of %s: %w", d.Snapshot, err)
+		return segment.Layout{}, err
 	}
-	update, spec := segment.NewUpdate(base, d.Draft.DataBytes, segment.VersionOf(guid)), zfs.SendSpec{From: from, Snapshot: d.Snapshot, IsRaw: d.Draft.Encrypted}
+	spec := zfs.SendSpec{From: from, Snapshot: d.Snapshot, IsRaw: d.Draft.Encrypted}
 	err = d.ZFS.ReadRanges(ctx, spec, sendstream.GUIDs{From: fromGUID, To: guid}, func(r sendstream.Range) {
 		if r.IsHole {
 			update.Free(r.Start, r.End)
@@ -152,19 +173,26 @@ func (d Disk) upload(ctx context.Context, l segment.Layout, parent *catalog.Back
 	}
 	saved, err := d.Repository.SaveSegments(ctx, d.Device, l, parentID, b.Tags(), d.Progress)
 	b.SetData(saved.ID, saved.ReadBytes, saved.UploadedBytes)
+	b.SetGaps(d.Device.Gaps(), nil)
 	return b, err
 }
 
-// audit saves all allocated data, so its backup is right even if the prediction was wrong.
+// audit saves all allocated data, so its backup is right even if the prediction was wrong. It gives way to an
+// unreadable block, which an incremental backup can still take from the parent, and then stays due.
 func (d Disk) audit(ctx context.Context, parent catalog.Backup, predicted segment.Layout) (catalog.Backup, error) {
-	actual, err := d.allocated(ctx)
+	actual, unreadable, err := d.allocated(ctx)
 	if err != nil {
 		return d.Draft, err
 	}
+	if trustsChanges := !d.Draft.Audits.HasRecentMismatch(d.Draft.Time); len(unreadable) > 0 && trustsChanges {
+		b, err := d.upload(ctx, predicted, &parent)
+		b.SetGaps(d.Device.Gaps(), unreadable)
+		return b, err
+	}
 	actual.KeepVersions(predicted)
 	b, err := d.upload(ctx, actual, nil)
-	if err != nil {
-		return d.Draft, err
+	if err != nil || !b.IsComplete() { // its zeros would look like unreported changes
+		return b, err
 	}
 	modified, err := d.Repository.ModifiedSegments(ctx, parent.Data, b.Data)
 	if err != nil {

@@ -166,6 +166,17 @@ func TestImage(t *testing.T) {
 	}
 }
 
+func TestImageFromAReader(t *testing.T) {
+	f, ctx, data := newFixture(t), t.Context(), random(1<<20)
+	f.holds(must(f.SaveImageFrom(ctx, bytes.NewReader(data), 1<<20, nil, nil)).ID, data)
+	unreadable := must(os.Open("/proc/self/mem")) // the lowest addresses are not mapped
+	defer unreadable.Close()
+	is(t, errOf(f.SaveImage(ctx, unreadable, 1, nil, nil)), unix.EIO)
+	fails(t, errOf(f.SaveImageFrom(ctx, unreadable, 1, nil, nil)), "at byte 0")
+	f.env["RESTIC_PASSWORD"] = "wrong"
+	is(t, errOf(f.SaveImageFrom(ctx, bytes.NewReader(data), 1<<20, nil, nil)), ErrWrongPassword)
+}
+
 func (f *fixture) holds(id string, want []byte) {
 	f.t.Helper()
 	var got bytes.Buffer

@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 // Saved is the result of a save.
@@ -70,12 +72,40 @@ func (r *Repository) saveFiles(ctx context.Context, m Mount, base string, tags [
 }
 
 // SaveImage saves a whole device as ImageName. The device must have
-// size bytes. restic reads it directly, so a read error cannot pass for the end of the data.
+// size bytes. restic reads it directly, so a read error cannot pass for the end of the data. After one, the error
+// wraps unix.EIO.
 func (r *Repository) SaveImage(ctx context.Context, device *os.File, size int64, tags []string, p Progress) (Saved, error) {
 	if _, err := device.Seek(0, io.SeekStart); err != nil {
 		return Saved{}, fmt.Errorf("cannot read the disk: %w", err)
 	}
-	return r.saveStdin(ctx, command{device: device, progress: p}, ImageName, size, tags)
+	saved, err := r.saveStdin(ctx, command{device: device, progress: p}, ImageName, size, tags)
+	if err != nil && strings.Contains(err.Error(), "/dev/stdin: "+unix.EIO.Error()) {
+		return Saved{}, fmt.Errorf("cannot read the disk: %w", unix.EIO)
+	}
+	return saved, err
+}
+
+// SaveImageFrom is like SaveImage, but passes the data through this process.
+func (r *Repository) SaveImageFrom(ctx context.Context, disk io.ReaderAt, size int64, tags []string, p Progress) (Saved, error) {
+	from, to, err := os.Pipe()
+	if err != nil {
+		return Saved{}, fmt.Errorf("cannot pass the disk to restic: %w", err)
+	}
+	copied := make(chan error, 1)
+	go func() {
+		n, err := io.Copy(to, io.NewSectionReader(disk, 0, size))
+		if errors.Is(err, unix.EPIPE) {
+			err = nil // restic has ended, and has its own error
+		} else if err != nil {
+			err = fmt.Errorf("cannot read the disk at byte %d: %w: check the pool with `zpool status -v`", n, err)
+		}
+		copied <- cmp.Or(err, to.Close())
+	}()
+	saved, err := r.saveStdin(ctx, command{device: from, progress: p}, ImageName, size, tags)
+	if err := cmp.Or(from.Close(), <-copied, err); err != nil {
+		return Saved{}, err
+	}
+	return saved, nil
 }
 
 // SaveBytes saves one file, which must not be empty, and returns the snapshot's ID. See ReadBytes.

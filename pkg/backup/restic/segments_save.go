@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/backup/gaps"
 	"github.com/tarn-csi/tarn/pkg/backup/segment"
 	"github.com/tarn-csi/tarn/pkg/backup/segmentfs"
 	"github.com/tarn-csi/tarn/pkg/base/run"
@@ -44,7 +44,7 @@ func (r *Repository) CheckFUSE(ctx context.Context) error {
 
 // SaveSegments saves a disk as segment.Root. restic takes each segment from the parent that has the same version there.
 // Without a parent, it reads all segments. The error is ErrUnfitParent if the repository has lost data of the parent.
-func (r *Repository) SaveSegments(ctx context.Context, device *os.File, l segment.Layout, parent string, tags []string, p Progress) (Saved, error) {
+func (r *Repository) SaveSegments(ctx context.Context, device gaps.Disk, l segment.Layout, parent string, tags []string, p Progress) (Saved, error) {
 	if size, err := device.Seek(0, io.SeekEnd); err != nil || size != l.DiskBytes {
 		return Saved{}, cmp.Or(err, fmt.Errorf("the disk has %d bytes instead of %d: retry the backup", size, l.DiskBytes))
 	}

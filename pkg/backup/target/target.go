@@ -27,8 +27,9 @@ type Repository interface {
 	Snapshots(ctx context.Context, tag string) ([]restic.Snapshot, error)
 	SaveFiles(ctx context.Context, m restic.Mount, parent restic.Parent, tags []string, p restic.Progress) (restic.Saved, error)
 	SaveImage(ctx context.Context, device *os.File, size int64, tags []string, p restic.Progress) (restic.Saved, error)
+	SaveImageFrom(ctx context.Context, disk io.ReaderAt, size int64, tags []string, p restic.Progress) (restic.Saved, error)
 	CheckFUSE(ctx context.Context) error
-	SaveSegments(ctx context.Context, device *os.File, l segment.Layout, parent string, tags []string, p restic.Progress) (restic.Saved, error)
+	SaveSegments(ctx context.Context, device gaps.Disk, l segment.Layout, parent string, tags []string, p restic.Progress) (restic.Saved, error)
 	ListSegments(ctx context.Context, from segment.Stored) (segment.Layout, error)
 	ModifiedSegments(ctx context.Context, before, after string) (map[int64]bool, error)
 	ReadSegments(ctx context.Context, from segment.Stored, write func(offset int64, content io.Reader) error) error
@@ -142,6 +143,13 @@ func (t *Target) Incomplete() map[string]string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return catalog.Incomplete(t.receipts)
+}
+
+// Unreadable returns catalog.UnreadableDisks for the known receipts.
+func (t *Target) Unreadable() map[string]string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return catalog.UnreadableDisks(t.receipts)
 }
 
 // Mismatch returns catalog.RecentMismatch for the known receipts.

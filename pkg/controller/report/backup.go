@@ -33,4 +33,6 @@ type BackupTarget struct {
 	Change string `json:",omitempty"`
 	// Incomplete names the files that the newest backup of a volume lacks, by the volume's UUID.
 	Incomplete map[string]string
+	// Unreadable names the ranges of a disk that its newest backup could not read, by the volume's UUID.
+	Unreadable map[string]string `json:",omitempty"`
 }

@@ -224,6 +224,22 @@ func (r *Repository) SaveImage(ctx context.Context, device *os.File, size int64,
 	return saved, err
 }
 
+// SaveImageFrom implements target.Repository.
+func (r *Repository) SaveImageFrom(ctx context.Context, disk io.ReaderAt, size int64, tags []string, _ restic.Progress) (saved restic.Saved, err error) {
+	err = r.onDataset(ctx, "read", nil, func(string) error {
+		content, err := readText(disk, size)
+		saved = restic.Saved{ID: r.Add(Snapshot{tags, string(content), int(size)}, ""), ReadBytes: size}
+		return err
+	})
+	return saved, err
+}
+
+// readText omits the zeros of an unreadable disk.
+func readText(disk io.ReaderAt, size int64) ([]byte, error) {
+	content, err := io.ReadAll(io.NewSectionReader(disk, 0, size))
+	return bytes.TrimRight(content, "\x00"), err
+}
+
 // SaveBytes implements target.Repository.
 func (r *Repository) SaveBytes(ctx context.Context, _ string, content []byte, tags []string) (id string, err error) {
 	err = r.command(ctx, "receipt", func() error {

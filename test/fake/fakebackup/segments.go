@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/backup/gaps"
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
 	"github.com/tarn-csi/tarn/pkg/backup/segment"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -43,6 +43,8 @@ func (z *ZFS) baseOf(ctx context.Context, s zfs.SendSpec, want sendstream.GUIDs)
 	switch {
 	case err != nil || z.SendErr != nil:
 		return "", cmp.Or(err, z.SendErr)
+	case s.From == "" && z.FullSendErr != nil:
+		return "", z.FullSendErr
 	case guids[s.From] != fmt.Sprint(want.From) || guids[s.Snapshot] != fmt.Sprint(want.To):
 		return "", errors.New("the stream has other GUIDs")
 	}
@@ -90,12 +92,12 @@ func (r *Repository) layout(id string) (l segment.Layout) {
 }
 
 // SaveSegments implements target.Repository. Like restic, it keeps the parent's text if the version is the same.
-func (r *Repository) SaveSegments(ctx context.Context, device *os.File, l segment.Layout, parent string, tags []string, _ restic.Progress) (saved restic.Saved, err error) {
+func (r *Repository) SaveSegments(ctx context.Context, device gaps.Disk, l segment.Layout, parent string, tags []string, _ restic.Progress) (saved restic.Saved, err error) {
 	err = r.onDataset(ctx, "read", nil, func(string) error {
-		content, err := io.ReadAll(io.NewSectionReader(device, 0, int64(len(l.Segments))*segment.Bytes))
-		if before, _ := r.Get(parent); slices.Equal(l.Segments, r.layout(parent).Segments) {
-			content = []byte(before.Content)
-		} else {
+		before, _ := r.Get(parent)
+		content, err := []byte(before.Content), error(nil)
+		if !slices.Equal(l.Segments, r.layout(parent).Segments) {
+			content, err = readText(device, min(l.DiskBytes, int64(len(l.Segments))*segment.Bytes))
 			saved.ReadBytes = int64(len(content))
 		}
 		saved.ID = r.Add(Snapshot{tags, string(content), int(l.Length(0))}, parent)

@@ -41,6 +41,9 @@ type ZFS struct {
 	// OmitsChanges empties all incremental streams. SendErr fails all streams, and EncryptedErr forbids encrypted ones.
 	OmitsChanges          bool
 	SendErr, EncryptedErr error
+	// FullSendErr fails the streams without a base. With IsUnreadable, each read of a disk fails with EIO.
+	FullSendErr  error
+	IsUnreadable bool
 }
 
 // NewZFS wraps the pool of a host.
@@ -215,5 +218,8 @@ func (z *ZFS) OpenDevice(ctx context.Context, zvol string, flag int) (*os.File, 
 		z.SyncOfDevice, _ = d.Value("sync")
 	})
 	z.host.Disk(zvoldev.Link(zvol)).BackBy(file)
+	if z.IsUnreadable {
+		return os.Open("/proc/self/mem") // the lowest addresses are not mapped
+	}
 	return os.OpenFile(file, flag&^syscall.O_DIRECT, 0) // the content of a fake disk has any length
 }
