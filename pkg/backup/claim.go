@@ -98,6 +98,7 @@ func (s *Service) view(ctx context.Context, t *targetState, scope Scope, progres
 	if err != nil {
 		return catalog.View{}, err
 	}
+	s.noticeLostBackups(t, c)
 	reader, err := s.Reader(ctx)
 	if c.IsOfInstallation(scope.AskingCluster, t.Installation) { // a new host has no volume that would show its cluster
 		reader.Clusters = append(reader.Clusters, scope.AskingCluster)

@@ -13,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/reassign"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/lineage"
 )
 
@@ -75,6 +76,7 @@ func (s *Service) Forget(ctx context.Context, req ForgetRequest, progress Progre
 			return err
 		}
 		s.cfg.Log.WithField("target", t.Name).WithField("backups", len(ids)).Info("removed backups on request")
+		r.warn(report.ErrorText(s.correctMarks(ctx, t)))
 		r.fail(t.Repository.Forget(ctx, abandoned))
 		if err := s.prune(ctx, t, c); errors.Is(err, target.ErrUnfinished) {
 			r.warn(err.Error())

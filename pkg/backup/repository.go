@@ -98,6 +98,7 @@ func (s *Service) Verify(ctx context.Context, req VerifyRequest, progress Progre
 	r.warn(t.Mismatch(s.cfg.Now()))
 	if damage := c.Damage(); damage != "" {
 		r.fail(errors.New(damage))
+		r.warn(report.ErrorText(t.holding(ctx, t.runLock, progress, func() error { return s.correctMarks(ctx, t) })))
 	}
 	return r, nil
 }
