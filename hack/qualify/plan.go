@@ -59,7 +59,7 @@ var pieces = []piece{
 	backups("backup-local", 12, "MappedWrites LocalBackupReadsAllFilesOnlyAfterAMappedWrite ReadCost").on("trixie"),
 	backups("backup-faults", 11, "KilledRestic KilledDaemon HungTarget FullTarget WrongPassword Damage AppendOnly PowerCuts").
 		core("an interrupted or damaged backup never counts"),
-	backups("backup-salvage", 8, "Salvage FetchAfterALostDirectory UnreadableBlock").
+	backups("backup-salvage", 8, "Salvage FetchAfterALostDirectory UnreadableBlock ForcedReceive").
 		core("damage loses only the data that it has hit, and is named"),
 	backups("backup-room", 9, "RoomForRestores RoomForCopies RoomForASlowBackup RoomOnAnEmptyPool").
 		core("no restore, copy or backup fills a pool"),

@@ -19,6 +19,9 @@ type promise struct {
 	periods    map[string]int
 	// kept has the newest backup first.
 	kept []state
+	// fullRead is the time of the last backup that has read everything, as each one of an image does.
+	fullRead time.Time
+	isImage  bool
 }
 
 type state struct {
@@ -42,7 +45,10 @@ func (p *promise) advance(now time.Time) (isRead bool) {
 	if !isDue {
 		return false
 	}
-	isRead = len(p.kept) == 0 || p.kept[0].text != p.text
+	isFull := now.Sub(p.fullRead).Abs() >= 30*day
+	if isRead = isFull || p.kept[0].text != p.text; isFull || isRead && p.isImage {
+		p.fullRead = now
+	}
 	all, filled := append([]state{{now, p.text}}, p.kept...), map[string][]string{}
 	p.kept = nil
 	for i, s := range all {
@@ -66,7 +72,7 @@ func TestYearKeepsExactlyWhatWasPromised(t *testing.T) {
 	h.create("c", nfs, "backups", "hourly=4,monthly=2")
 	promises := []*promise{
 		{name: "a", text: "a1", last: 3, periods: map[string]int{"daily": 7, "weekly": 4, "monthly": 6}},
-		{name: "b", text: "b1", periods: map[string]int{"weekly": 2, "yearly": 2}},
+		{name: "b", text: "b1", isImage: true, periods: map[string]int{"weekly": 2, "yearly": 2}},
 		{name: "c", text: "c1", periods: map[string]int{"hourly": 4, "monthly": 2}}, // never changes
 	}
 	skews := []time.Duration{0, 0, 0, -3 * day, 40 * day, -3650 * day, 3650 * day}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -18,11 +17,9 @@ const historyTimeout = 15 * time.Minute
 
 // dropStaleBookmarks destroys the bookmarks from which their volumes may no longer descend. A `zfs receive -F` discards
 // writes as a rollback does, but keeps the bookmarks, so ZFS would not report that change.
-//
-// Only a target with segments pays for this check, because there the error would spread to all later backups.
 func (r *run) dropStaleBookmarks(ctx context.Context) error {
 	marked := slices.DeleteFunc(slices.Clone(r.items), func(it *item) bool { return it.bookmark.Name == "" })
-	if !r.Target.UsesSegments || len(marked) == 0 {
+	if len(marked) == 0 {
 		return nil
 	}
 	limited, cancel := context.WithTimeout(ctx, historyTimeout)
@@ -38,7 +35,7 @@ func (r *run) dropStaleBookmarks(ctx context.Context) error {
 		}
 		if received.LastOf(v.Dataset.Name) > it.bookmark.Bytes("createtxg") {
 			cause = errors.New("`zfs receive` has changed it")
-		} else if cause == nil || v.DatasetKind() != volume.Disk {
+		} else if cause == nil {
 			continue
 		}
 		r.Pools.Log(v.ID).WithError(cause).Warn("reading all data of a volume")

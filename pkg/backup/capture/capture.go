@@ -103,7 +103,7 @@ type item struct {
 	snapshot *temporary
 	// isUnfinished is true if the upload has failed, and may have left data that the next one can use.
 	isUnfinished bool
-	// needsRead is true if the volume cannot reuse its last backup, even if it is idle.
+	// needsRead is true if the volume cannot reuse its last backup, even if it is idle. A filesystem then gets no parent.
 	needsRead bool
 	// awaitsBookmark is true if the snapshot must stay until the receipt, after which it becomes the bookmark.
 	awaitsBookmark bool

@@ -61,11 +61,6 @@ func (it *item) mayDiffer() bool {
 	return bytes != "0" || !isMarked || guid != last.GUID || mayBeTorn || mayBeForeign
 }
 
-// isOutdated reports whether a backup has segments that are due for an audit, or that the target no longer wants.
-func (r *run) isOutdated(b catalog.Backup, now time.Time) bool {
-	return b.HasSegments() && (!r.Target.UsesSegments || b.Segments.IsAuditDue(now))
-}
-
 // frozen returns the span of time within which a backup's snapshot froze the files. That instant lies between the
 // request and the property creation, which ZFS sets only when it writes the snapshot out. The span has an extra second
 // at each end, because both times are whole seconds, and the kernel's clock for files lags.

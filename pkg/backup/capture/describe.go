@@ -30,8 +30,9 @@ func (r *run) describe(it *item, now time.Time) error {
 	}
 	if v.DatasetKind() == volume.Disk {
 		it.draft.DataBytes, it.draft.Audits = v.SizeBytes, it.series.Audits(now)
-		it.needsRead = r.isOutdated(it.series.Sound().Newest().Backup, now)
 	}
+	it.draft.FullRead = it.series.LastFullRead()
+	it.needsRead = it.series.IsFullReadDue(now) || it.series.Sound().Newest().HasSegments() && !r.Target.UsesSegments
 	for _, name := range catalog.Properties {
 		if value, ok := it.state.Stored(name); ok {
 			it.draft.Properties[name] = value

@@ -19,7 +19,7 @@ func (r *run) parentOf(ctx context.Context, it *item, s source) (restic.Parent, 
 	last := it.series.Undamaged().Newest().Backup
 	guid, isMarked := it.bookmark.Value("guid")
 	descendsFromLast := isMarked && guid == last.GUID
-	if !descendsFromLast || last.Frozen == (catalog.Span{}) {
+	if !descendsFromLast || it.needsRead || last.Frozen == (catalog.Span{}) {
 		return restic.Parent{}, nil
 	}
 	parent := restic.Parent{ID: last.Data, From: last.Frozen.From, To: last.Frozen.To}

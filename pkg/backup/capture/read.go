@@ -77,7 +77,18 @@ func (r *run) readAsJob(ctx context.Context, it *item, snapshot string) (err err
 	if incomplete, ok := errors.AsType[*restic.IncompleteError](err); ok {
 		b.Missing, err = incomplete.Missing, nil
 	}
+	if parent.ID == "" {
+		it.noteFullRead()
+	}
 	return err
+}
+
+// noteFullRead records that all files or a whole image were read. For an idle volume, that does not count as a write.
+func (it *item) noteFullRead() {
+	it.draft.FullRead = it.draft.Time
+	if !it.mayDiffer() && it.draft.IsComplete() {
+		it.draft.SameAs = it.series.Sound().Newest().Content()
+	}
 }
 
 func (r *run) readDisk(ctx context.Context, it *item, snapshot string) error {
@@ -115,6 +126,7 @@ func (r *run) saveDevice(ctx context.Context, it *item, snapshot string, device 
 			if !it.mayDiffer() && b.IsComplete() && (isCleanAudit || b.Segments.IsIncremental) {
 				b.SameAs = it.series.Sound().Newest().Content()
 			}
+			b.FullRead = b.Segments.FullRead
 			it.draft = b
 		}
 		if !errors.Is(err, incremental.ErrUnavailable) {
@@ -138,6 +150,7 @@ func (r *run) saveImage(ctx context.Context, it *item, device *os.File, progress
 		b.SetGaps(disk.Gaps(), nil)
 	}
 	b.SetData(saved.ID, saved.ReadBytes, saved.UploadedBytes)
+	it.noteFullRead()
 	return err
 }
 

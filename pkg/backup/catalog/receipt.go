@@ -110,7 +110,9 @@ type Additions struct {
 	Transfer *Transfer `json:"transfer,omitempty"`
 	Segments Segments  `json:"segments,omitzero"`
 	Audits   Audits    `json:"audits,omitzero"`
-	// SameAs is the Data of an earlier backup with equal bytes, if an unchanged disk was read again.
+	// FullRead is the time of the last backup up to this one that was asked to read all data.
+	FullRead time.Time `json:"fullRead,omitzero"`
+	// SameAs is the Data of an earlier backup, if a volume was read again for which ZFS has reported no change.
 	SameAs string `json:"sameAs,omitempty"`
 	// Keeps is the volume's record.Volume.BackupAhead. Retention keeps the backup of that time.
 	Keeps time.Time `json:"keeps,omitzero"`
