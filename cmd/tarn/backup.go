@@ -177,7 +177,7 @@ func printBackupTable(w io.Writer, r backup.Result, isWide bool) error {
 	if len(r.Backups) == 0 && len(r.Failures) > 0 {
 		return nil
 	}
-	rows := [][]string{{"OWNER", "TIME", "SIZE", "TARGET", "STATE", "VOLUME", "UUID", "HOST", "INSTALLATION", "FORM", "READ", "UPLOADED"}}
+	rows := [][]string{{"OWNER", "TIME", "SIZE", "TARGET", "STATE", "VOLUME", "UUID", "HOST", "INSTALLATION", "FORM", "READ", "UPLOADED", "READ-BACK"}}
 	for _, b := range r.Backups {
 		state := "complete"
 		switch {
@@ -194,13 +194,17 @@ func printBackupTable(w io.Writer, r backup.Result, isWide bool) error {
 		if t := b.Transfer; t != nil {
 			read, uploaded = volume.Size(t.ReadBytes).Rounded(), volume.Size(t.UploadedBytes).Rounded()
 		}
+		readBack := "-"
+		if !b.ReadBack.IsZero() {
+			readBack = printTime(b.ReadBack)
+		}
 		rows = append(rows, []string{
 			orDash(b.Owner.String()), printTime(b.Time), volume.Size(b.SizeBytes).Rounded(), b.Target, state, b.Volume, b.UUID,
-			orDash(b.Host), orDash(cmp.Or(b.Origin, b.Installation, b.Cluster)), formOfBackup(b.Backup), read, uploaded,
+			orDash(b.Host), orDash(cmp.Or(b.Origin, b.Installation, b.Cluster)), formOfBackup(b.Backup), read, uploaded, readBack,
 		})
 	}
 	if !isWide {
-		rows = withoutColumns(rows, "FORM", "READ", "UPLOADED")
+		rows = withoutColumns(rows, "FORM", "READ", "UPLOADED", "READ-BACK")
 	}
 	return printRows(w, rows)
 }

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/dispatch"
@@ -104,6 +106,19 @@ func describeLastSnapshot(d dispatch.Description, now time.Time) string {
 	return "none; `tarn protect --snapshots` sets a schedule"
 }
 
+// describeReadBack names the newest backup up to last whose data the verifications have downloaded completely.
+func describeReadBack(d dispatch.Description, last backup.Row) string {
+	if !last.ReadBack.IsZero() {
+		return "; fully read back since " + printTime(last.ReadBack)
+	}
+	for _, b := range slices.Backward(d.Backups) {
+		if !b.ReadBack.IsZero() && b.IsComplete() {
+			return fmt.Sprintf("; the one of %s was fully read back since %s", printTime(b.Time), printTime(b.ReadBack))
+		}
+	}
+	return "; not yet fully read back"
+}
+
 func describeLastBackup(d dispatch.Description, now time.Time) string {
 	var policy report.Backup
 	if d.Volume != nil {
@@ -111,7 +126,7 @@ func describeLastBackup(d dispatch.Description, now time.Time) string {
 	}
 	switch b := d.LastBackup(); {
 	case b != nil:
-		text := fmt.Sprintf("%s old (%s in target %s)", formatSnapshotAge(now.Sub(b.Time)), printTime(b.Time), b.Target)
+		text := fmt.Sprintf("%s old (%s in target %s)", formatSnapshotAge(now.Sub(b.Time)), printTime(b.Time), b.Target) + describeReadBack(d, *b)
 		if b.Suspect {
 			text += "; it is suspect after an audit"
 		}

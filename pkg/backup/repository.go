@@ -44,7 +44,7 @@ func (r *Result) addAll(t *targetState, v catalog.View, series, some catalog.Ser
 	origin, current := v.InstallationOf(series), v.Current(series).Newest().Volume
 	for _, e := range some {
 		row := r.add(t, e)
-		row.Origin = origin
+		row.Origin, row.ReadBack = origin, v.ReadBack(e)
 		if current != series.Newest().Volume {
 			row.CurrentVolume = current
 		}

@@ -1,6 +1,8 @@
 package backup
 
 import (
+	"time"
+
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -23,6 +25,8 @@ type Row struct {
 	Origin string `json:"origin,omitempty"`
 	// CurrentVolume is the ID that a restore gives the volume. It is empty unless a rebind has changed the ID since the last backup.
 	CurrentVolume string `json:"currentVolume,omitempty"`
+	// ReadBack is the time since which verifications have downloaded all of the backup's data, or zero. A run and a restore omit it.
+	ReadBack time.Time `json:"readBack,omitzero"`
 	// Unchanged is true if a run did not have to read the volume.
 	Unchanged bool `json:"unchanged,omitempty"`
 	// Restored is the volume that a restore has made.

@@ -80,6 +80,7 @@ func (r *run) reuse(items ...*item) {
 		it.IsIdle, it.draft.DataBytes, it.draft.GUID = true, last.DataBytes, last.GUID
 		it.draft.Frozen, it.draft.Segments, it.draft.SameAs = last.Frozen, last.Segments, last.SameAs
 		it.draft.SetData(last.Data, 0, 0)
+		it.draft.Uploaded = last.UploadTime()
 	}
 	r.unconfirmed, r.done = append(r.unconfirmed, items...), r.done+len(items)
 }

@@ -99,6 +99,7 @@ func (c *Catalog) addVerification(id string, v Verification) {
 	}
 	all.Unrepaired, all.Damaged = cmp.Or(all.Unrepaired, v.Unrepaired), append(all.Damaged, v.Damaged...)
 	all.AddPieces(v.Pieces)
+	all.mergeReads(v)
 }
 
 // isHalfRemoved reports whether a backup's data was removed on purpose while its receipt remains. Usually a receipt

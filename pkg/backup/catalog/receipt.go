@@ -108,6 +108,8 @@ type Additions struct {
 	Unreadable volume.Missing `json:"unreadable,omitzero"`
 	// Transfer is nil for a backup of version 0.4.0.
 	Transfer *Transfer `json:"transfer,omitempty"`
+	// Uploaded is when the upload of Data has ended, or zero before version 0.6.0.
+	Uploaded time.Time `json:"uploaded,omitzero"`
 	Segments Segments  `json:"segments,omitzero"`
 	Audits   Audits    `json:"audits,omitzero"`
 	// FullRead is the time of the last backup up to this one that was asked to read all data.
@@ -154,6 +156,8 @@ type Verification struct {
 	Damaged []string `json:"damaged,omitempty"`
 	// Pieces has the lengths that a repair has removed from restic's index, and that the salvage of an image needs.
 	Pieces map[string]int64 `json:"pieces,omitempty"`
+	// Read has the start of the last verification that has downloaded each part of the data.
+	Read [Parts]time.Time `json:"read,omitzero"`
 	// Replaces lists the receipts of the verifications that came before this one. A simultaneous one stays valid.
 	Replaces []string `json:"replaces,omitempty"`
 }

@@ -39,8 +39,8 @@ func TestStoredFormatIsKept(t *testing.T) {
 		for field, value := range reflect.ValueOf(part).Fields() {
 			// Without LocalAccess, a restored volume merely uses the network.
 			// A receipt with Choices, Rivalries or Supersedes has no backups, so no older version rewrites it.
-			// A verification is only replaced, and the next one works without Pieces.
-			if value.IsZero() && !slices.Contains([]string{"Additions", "LocalAccess", "Choices", "Rivalries", "Supersedes", "Pieces"}, field.Name) {
+			// A verification is only replaced, and the next one works without Pieces and Read.
+			if value.IsZero() && !slices.Contains([]string{"Additions", "LocalAccess", "Choices", "Rivalries", "Supersedes", "Pieces", "Read"}, field.Name) {
 				t.Errorf("%T.%s is new: an older version drops it when it rewrites a receipt", part, field.Name)
 			}
 		}

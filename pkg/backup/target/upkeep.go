@@ -113,6 +113,7 @@ func (t *Target) Verify(ctx context.Context, subset string, now time.Time, alone
 			return nil, errors.Join(fmt.Errorf("cannot repair the damage in backup target %s (%s): %w", t.Name, damage.Text, err), unsaved, unread)
 		}
 	}
+	v.AddRead(subset, now)
 	if len(damaged) == 0 {
 		v.Pieces = nil
 	}
@@ -137,8 +138,6 @@ func (t *Target) rescue(ctx context.Context, c *catalog.Catalog, damaged []strin
 const (
 	day  = 24 * time.Hour
 	week = 7 * day
-	// Each weekly verification reads one of this many parts of the data.
-	parts = 12
 )
 
 // DueSubset returns the argument for the weekly Verify, or false if some host has verified the repository this week.
@@ -149,5 +148,5 @@ func (t *Target) DueSubset(c *catalog.Catalog, now time.Time) (string, bool) {
 		period = day
 	}
 	isOld := !now.Truncate(period).Equal(c.Verification.Time.Truncate(period))
-	return fmt.Sprintf("%d/%d", now.Truncate(week).Unix()/int64(week.Seconds())%parts+1, parts), isOld
+	return catalog.Subset(now.Truncate(week).Unix() / int64(week.Seconds()) % catalog.Parts), isOld
 }
