@@ -177,7 +177,7 @@ func printBackupTable(w io.Writer, r backup.Result, isWide bool) error {
 	if len(r.Backups) == 0 && len(r.Failures) > 0 {
 		return nil
 	}
-	rows := [][]string{{"OWNER", "TIME", "SIZE", "TARGET", "STATE", "VOLUME", "UUID", "HOST", "INSTALLATION", "FORM", "READ", "UPLOADED", "READ-BACK"}}
+	rows := [][]string{{"OWNER", "TIME", "SIZE", "TARGET", "STATE", "VOLUME", "UUID", "HOST", "INSTALLATION", "FORM", "READ", "UPLOADED", "VERIFIED"}}
 	for _, b := range r.Backups {
 		state := "complete"
 		switch {
@@ -204,7 +204,7 @@ func printBackupTable(w io.Writer, r backup.Result, isWide bool) error {
 		})
 	}
 	if !isWide {
-		rows = withoutColumns(rows, "FORM", "READ", "UPLOADED", "READ-BACK")
+		rows = withoutColumns(rows, "FORM", "READ", "UPLOADED", "VERIFIED")
 	}
 	return printRows(w, rows)
 }

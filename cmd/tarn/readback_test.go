@@ -7,5 +7,5 @@ func TestViewsShowTheReadBack(t *testing.T) {
 	s.prints("describe shop/web", "not yet fully read back")
 	s.prints("backup verify")
 	s.prints("describe shop/web", `; fully read back since \d`)
-	s.prints("backup list shop/web -o wide", "READ-BACK", `Z\n`)
+	s.prints("backup list shop/web -o wide", "VERIFIED", `Z\n`)
 }
