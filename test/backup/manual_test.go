@@ -130,7 +130,7 @@ func TestDamage(t *testing.T) {
 	h.target.reload()
 	contents[1] = claims[1].change()
 	for _, c := range claims {
-		h.refuses("backup restore --as trial/ shop/"+c.name, "tarn backup verify")
+		h.refuses("backup restore --as damaged/ shop/"+c.name, "tarn backup verify")
 	}
 	h.wantClean()
 	for _, line := range h.commands("backups.md", "verify-and-repair") {
