@@ -9,14 +9,14 @@ import (
 var inheritedRules = []rule{
 	{"Inherited agrees with Get", func(w *world) {
 		for _, name := range []string{
-			w.parent, w.fs("plain"), w.fs("tuned", "atime=off", "readonly=on", "zoned=on"), w.fs("tuned/child"),
+			w.parent, w.fs("plain"), w.fs("tuned", "atime=off", "readonly=on", "zoned=on", "sync=always"), w.fs("tuned/child"),
 			w.fs("moved", "mountpoint=/nowhere", "canmount=off"), w.fs("moved/child"), w.fs("none", "mountpoint=none"), w.fs("none/child"),
 		} {
 			got, err := w.Inherited(w.Context(), name)
 			w.works(err)
 			equal(w, name, got, w.get(name).Inherited())
 		}
-		equal(w, "the child", w.get(w.at("tuned/child")).Inherited(), zfs.Inherited{Mountpoint: filepath.Join(w.dir, "tuned/child"), ReadOnly: true, Zoned: true, Sync: "standard"})
+		equal(w, "the child", w.get(w.at("tuned/child")).Inherited(), zfs.Inherited{Mountpoint: filepath.Join(w.dir, "tuned/child"), ReadOnly: true, Zoned: true, Sync: "always"})
 		_, err := w.Inherited(w.Context(), w.at("missing"))
 		w.fails(err, zfs.ErrNotExist)
 	}},
