@@ -21,13 +21,13 @@ import (
 
 // A publish does not depend on udev, which can be minutes late on a busy host.
 func TestC13TheDeviceOfAZvolIsLate(t *testing.T) {
-	letGo := func() { realhost.Sh(t, "udevadm", "control", "--start-exec-queue") }
+	letGo := func() { realhost.ControlUdev(t, "--start-exec-queue") }
 	hold := func() {
 		// A running worker could still link the new zvol, which may reuse a device number.
 		poll.Until(t, "a stop of udev without a running event", func() bool {
 			letGo()
 			realhost.Sh(t, "udevadm", "settle")
-			realhost.Sh(t, "udevadm", "control", "--stop-exec-queue")
+			realhost.ControlUdev(t, "--stop-exec-queue")
 			return !exists("/run/udev/queue")
 		})
 	}

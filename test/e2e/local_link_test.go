@@ -19,8 +19,8 @@ func TestLocalDiskNeedsNoLink(t *testing.T) {
 	raw.up()
 	raw.writeSynced("raw")
 	realhost.Sh(t, "udevadm", "settle", "--timeout=60")
-	realhost.Sh(t, "udevadm", "control", "--stop-exec-queue")
-	defer realhost.Sh(t, "udevadm", "control", "--start-exec-queue")
+	realhost.ControlUdev(t, "--stop-exec-queue")
+	defer realhost.ControlUdev(t, "--start-exec-queue")
 	diskLink, rawLink := zvoldev.Link(disk.datasetName()), zvoldev.Link(raw.datasetName())
 	realhost.Sh(t, "ln", "-sfr", must[string](t, "resolve")(filepath.EvalSymlinks(diskLink)), rawLink)
 	if err := os.Remove(diskLink); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/export"
 	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
+	"github.com/tarn-csi/tarn/test/lab/realhost"
 	testpoll "github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -49,8 +50,8 @@ func TestGuestC13LinkIsHeldBack(t *testing.T) {
 	i := h.instance(t, "fresh")
 	sh(t, "udevadm", "settle", "--timeout=60")
 	sh(t, "udevadm", "settle")
-	sh(t, "udevadm", "control", "--stop-exec-queue")
-	release := func() { sh(t, "udevadm", "control", "--start-exec-queue") }
+	realhost.ControlUdev(t, "--stop-exec-queue")
+	release := func() { realhost.ControlUdev(t, "--start-exec-queue") }
 	defer release()
 	v := grants(h.volume(t, 1), chapA)
 	i.ensure(t, v)
@@ -65,7 +66,7 @@ func TestGuestC13LinkIsNotMade(t *testing.T) {
 	h := guestHost(t)
 	i := h.instance(t, "fresh")
 	const mask = "/run/udev/rules.d/60-zvol.rules"
-	reload := func() { sh(t, "udevadm", "control", "--reload") }
+	reload := func() { realhost.ControlUdev(t, "--reload") }
 	must(t, os.MkdirAll(filepath.Dir(mask), 0o755), os.Symlink("/dev/null", mask))
 	unmask := func() {
 		if err := os.Remove(mask); err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -110,3 +110,9 @@ func Device(t testing.TB, zvol string) string {
 	})
 	return device
 }
+
+// ControlUdev sends udev a flag of `udevadm control`. It retries, because udevd can drop the connection on a busy machine.
+func ControlUdev(t testing.TB, flag string) {
+	t.Helper()
+	await(t, "udev to accept "+flag, func() bool { return Run("udevadm", "control", flag) == nil })
+}
