@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/export/nfsd"
-	"github.com/tarn-csi/tarn/pkg/export/zvol"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -42,7 +41,7 @@ func udevFinished() (bool, error) {
 	if links >= len(zvols) {
 		return true, nil
 	}
-	return false, zvol.TriggerUnlinkedZvols()
+	return false, triggerUnlinkedZvols()
 }
 
 // settleFlushClock waits until the last flush of the kernel's export caches is in the past. The

@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/tarn-csi/tarn/pkg/export/zvol"
 )
 
 const configfs = "/sys/kernel/config/target"
@@ -50,7 +48,7 @@ func (b *bare) targetUp(ctx context.Context, i int) error {
 			return nil
 		}
 		if tries++; tries > 10 { // some seconds
-			err = errors.Join(err, zvol.TriggerUnlinkedZvols())
+			err = errors.Join(err, triggerUnlinkedZvols())
 		}
 		return errors.Join(err, unix.EBUSY)
 	}); err != nil {
