@@ -132,7 +132,7 @@ func TestHeldSpaceOfAThickDiskOnZFS(t *testing.T) {
 
 func TestStackedDevicesOnZFS(t *testing.T) {
 	a, b := newRealHosts(t)
-	b.configure = func(c *replica.Config) { c.Devices = blockdev.New(run.New(quiet.Logger())) }
+	b.configure = func(c *replica.Config) { c.Devices = blockdev.NewZvols(run.New(quiet.Logger())) }
 	b.start()
 	a.create("disk-lvm", "disk-other")
 	a.sync()
