@@ -156,7 +156,7 @@ var reasons = map[Reason]struct {
 	BackupRetentionFailed: {Warning, "see the daemon's log, and set appendOnly if the server refuses deletions"},
 	BackupDamaged:         {Critical, "check the target's storage, then run `tarn backup run` and `tarn backup verify`"},
 	BackupIncomplete:      {Warning, "shorten, repair or remove those files, and run `tarn backup run`"},
-	DiskUnreadable:        {Warning, "check the drives with `zpool status -v`, restore a backup that has those bytes or overwrite them, and run `tarn backup run`"},
+	DiskUnreadable:        {Warning, "check the drives with `zpool status -v`, restore a backup that has those bytes or discard them, and run `tarn backup run`"},
 	BackupAhead:           {Warning, "restore that backup with --at, or keep the volume's data by running `zfs inherit tarn:backup` on its dataset"},
 	RepositoryChanged:     {Critical, "correct the target's address, or run `tarn backup init --accept`"},
 	RestoreIncomplete:     {Warning, "replace or repair that data, and run `zfs inherit tarn:missing` on the volume's dataset"},

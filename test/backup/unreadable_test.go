@@ -92,7 +92,7 @@ func TestUnreadableBlock(t *testing.T) {
 	h.sh("zfs", "destroy", disk.dataset()+"#tarn-backup")
 	write(disk, diskData, 8*mib)
 	wantIncomplete(disk, diskData)
-	write(disk, diskData, at)
+	disk.discard(at, block)
 	disk.wantForm("full")
 	wantProblem(false)
 
