@@ -54,6 +54,13 @@ groups:
         annotations:
           summary: Pool {{ $labels.pool }} on {{ or $labels.storage_host $labels.instance }} cannot be used
           description: The pool is suspended, locked, not imported or owned by another driver. Run `tarn check` for details.
+      - alert: TarnDataDamaged
+        expr: tarn_problems{reason="DataDamaged"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: ZFS has found permanent errors in a pool on {{ or $labels.storage_host $labels.instance }}
+          description: Some data cannot be read. `tarn status` names the volumes and the remedy. Act before the last good backup expires.
       - alert: TarnPoolUnlisted
         expr: tarn_pool_listed == 0 and tarn_pool_usable == 1
         for: 30m

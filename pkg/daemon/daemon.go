@@ -298,6 +298,9 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
+	if err := d.watchFacts(background); err != nil {
+		return errors.Join(err, listener.Close())
+	}
 	d.startMembership(background, hosted)
 	listener = d.yieldWhenRemoved(background, listener)
 	if hosted != nil {

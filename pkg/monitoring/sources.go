@@ -32,6 +32,8 @@ type Sources struct {
 	Ready, Stuck func() error
 	// LastReconcile returns the result of the controller's last reconcile.
 	LastReconcile func() report.Reconcile
+	// Damage returns the permanent errors of each pool that has been read.
+	Damage func() []status.Damage
 	// Totals and Rates return the space and the I/O of each volume. meter.Meter documents them.
 	Totals func(context.Context) report.Usage
 	Rates  func(ctx context.Context, period time.Duration) (report.Usage, error)

@@ -135,9 +135,11 @@ func worstFirst(list []Problem) []Problem {
 	return list
 }
 
-func count(n int, noun string) string {
+func count(n int, noun string) string { return fmt.Sprint(n, " ", plural(n, noun)) }
+
+func plural(n int, noun string) string {
 	if n == 1 {
-		return "1 " + noun
+		return noun
 	}
-	return fmt.Sprint(n, " ", noun, "s")
+	return noun + "s"
 }

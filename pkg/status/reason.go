@@ -39,6 +39,7 @@ const (
 	LastCheckFailed Reason = "LastCheckFailed"
 	ReconcileFailed Reason = "ReconcileFailed"
 	DatasetMissing  Reason = "DatasetMissing"
+	DataDamaged     Reason = "DataDamaged"
 
 	BlockCloningUnsafe Reason = "BlockCloningUnsafe"
 )
@@ -139,6 +140,7 @@ var reasons = map[Reason]struct {
 	LastCheckFailed: {Warning, "see the daemon's log"},
 	ReconcileFailed: {Warning, ""},
 	DatasetMissing:  {Critical, "restore the dataset, or delete its claim and restart Tarn"},
+	DataDamaged:     {Critical, ""},
 
 	LocalVolumeNearlyFull: {Warning, "expand its claim, or free up space"},
 	LocalWritesUnsaved:    {Critical, "expand its claim or free up space at once, check its data, and run `zfs inherit tarn:unsaved-writes` on its dataset"},

@@ -26,9 +26,10 @@ type module interface {
 	loadID() uint64
 	// isLastEvent reports whether the event queue is known to end with the event that has this number.
 	isLastEvent(number uint64) bool
+	damage(pool string) (Damage, error)
 }
 
-// UseModule lets Lookup, GetWithParent, Inherited, Space, ScanChildren, LoadKey and Events send their requests
+// UseModule lets Lookup, GetWithParent, Inherited, Space, ScanChildren, LoadKey, Damage and Events send their requests
 // directly to the ZFS kernel module. If that fails for any reason, they run zfs(8), which reports the cause.
 // UseModule must be called before the client is used.
 func (c *Client) UseModule() {
@@ -42,6 +43,8 @@ var moduleVersions = []string{"2.1.", "2.2.", "2.3.", "2.4."}
 const (
 	iocObjsetStats     = 0x5a12
 	iocDatasetListNext = 0x5a14
+	iocErrorLog        = 0x5a20
+	iocDatasetName     = 0x5a24
 	iocLoadKey         = 0x5a49
 	iocEventsNext      = 0x5a81
 	iocEventsSeek      = 0x5a83
@@ -53,11 +56,15 @@ type moduleRequest struct {
 	name                [4096]byte
 	input, inputBytes   uint64
 	output, outputBytes uint64
-	_                   [8464]byte // zc_nvlist_dst_filled to zc_string
+	_                   [16]byte // zc_nvlist_dst_filled to zc_history
+	value               [8192]byte
+	_                   [256]byte // zc_string
 	guid                uint64
 	_                   [16]byte // zc_nvlist_conf and its size
 	cookie              uint64   // the position in a listing
-	_                   [48]byte // zc_objset_type to zc_iflags
+	_                   [32]byte // zc_objset_type to zc_history_offset
+	object              uint64
+	_                   [8]byte // zc_iflags
 	tail                [2 << 10]int32
 }
 

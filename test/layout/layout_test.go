@@ -58,7 +58,8 @@ var layers = [][]string{
 	{"pkg/csi/v0", "pkg/config", "pkg/directory/client", "pkg/directory/server", "pkg/kube", "pkg/monitoring/trace"},
 	{"pkg/csi/page", "pkg/directory/wire", "pkg/ha/blockers", "pkg/ha/drbd", "pkg/ha/ocf", "pkg/ha/pacemaker", "pkg/ha/writecache", "proto/csi/v0"},
 
-	// The rules for problems.
+	// The rules for problems, and the facts that only they need.
+	{"pkg/damage"},
 	{"pkg/status"},
 
 	// Services, which hold the policy.

@@ -41,6 +41,7 @@ type state struct {
 	reconciled      report.Reconcile
 	pool            report.Pool
 	volume          report.Volume
+	damage          status.Damage
 	replica         report.Replica
 	standby         status.Standby
 	target          report.BackupTarget
@@ -66,6 +67,7 @@ func healthy() *state {
 		volume:     report.Volume{Entry: report.Entry{ID: "tank/data", Protocol: "cable", Ephemeral: true, Owner: volume.Owner{Namespace: "shop", Pod: "web"}}},
 		replica:    report.Replica{Pool: "tank", Role: report.RoleActive, Host: "b", Synced: now.Add(-2 * time.Hour), IntervalSeconds: 3600, HeldBytes: 2, AvailableBytes: 11},
 		standby:    status.Standby{Host: "b", Interval: time.Hour},
+		damage:     status.Damage{Pool: "tank", Zpool: "vault"},
 		failover: status.Failover{
 			Pool: "tank", Host: "a", Active: "a", Upkeep: status.Upkeep{Verified: now.Add(-34 * day)},
 			Copies: []status.Copy{{Host: "a", Current: true}, {Host: "b", Current: true}},
@@ -90,6 +92,7 @@ func (s *state) sources() monitoring.Sources {
 		CutOff: always(s.cutOff), AddressChange: always(s.addressChange), UnsavedKeys: always(s.unsaved),
 		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.reconciled), Backups: always([]report.BackupTarget{s.target}),
 		Replicas: always([]report.Replica{s.replica}), Standby: s.standby, Failover: always(s.failover),
+		Damage:    always([]status.Damage{s.damage}),
 		Schedules: always(map[string]error{s.volume.ID: s.schedule}), Isolation: always(s.isolation), MissingPaths: always(s.paths),
 		Cloning:   always(s.cloning),
 		NodeStats: always(s.node), Locations: always(directory.Locations{{Pool: "tank", Protocol: "cable"}: {Status: s.location, Reason: "the cause"}}),
@@ -211,6 +214,10 @@ var table = []row{
 	{"RelockPostponed", warning, "1 volume of pool tank not relocked", ofHost, func(s *state) { s.pool.PostponedRelocks = []string{"tank/data"} }},
 
 	{"PoolDegraded", warning, "pool tank degraded", ofHost, ofPool("PoolDegraded", volume.Degraded)},
+	{"DataDamaged", critical, "pool tank damaged", ofHost, func(s *state) { s.damage.Volumes = []string{"tank/data"} }},
+	{"DataDamaged", critical, "pool tank damaged", ofHost, func(s *state) { s.damage.Datasets = []string{"vault/home"} }},
+	{"DataDamaged", critical, "pool tank damaged", ofHost, func(s *state) { s.damage.InMetadata = true }},
+	{"DataDamaged", critical, "standby pool tank damaged", ofHost, func(s *state) { s.damage.IsStandby, s.damage.HasUnnamed = true, true }},
 	{"PoolSuspended", critical, "pool tank unavailable", ofHost, ofPool("PoolSuspended", volume.Inaccessible)},
 	{"PoolUnavailable", critical, "pool tank unavailable", ofHost, ofPool("PoolUnavailable", volume.Inaccessible)},
 	{"PoolUnlisted", warning, "pool tank not listed", ofHost, func(s *state) { s.pool.Unlisted, s.reconciled.Err = errCause, errCause }},
