@@ -263,6 +263,7 @@ func (d *daemon) startNode(background context.Context) error {
 	d.work.Go(func() error { health.run(background); return nil })
 	d.work.Go(func() error { n.Sweeper().Run(background); return nil })
 	d.work.Go(func() error { n.PathKeeper().Run(background); return nil })
+	d.watchFilesystems(background, n.Staged())
 	if tuner != nil {
 		d.work.Go(func() error { tuner.Run(background, n.Staged(), d.cfg.ReconcileInterval); return nil })
 	}

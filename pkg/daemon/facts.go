@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/damage"
+	"github.com/tarn-csi/tarn/pkg/node/inspect"
 	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -38,6 +39,12 @@ func (d *daemon) watchDamage(background context.Context, client *zfs.Client) {
 		found.IsStandby = p.ImportState().Role.IsStandby
 		return found, err
 	})
+}
+
+func (d *daemon) watchFilesystems(background context.Context, staged inspect.Node) {
+	inspector := inspect.New(staged)
+	d.mon.sources.Filesystems = inspector.Conditions
+	d.repeat(background, d.cfg.ReconcileInterval, "inspect the staged filesystems", inspector.Inspect)
 }
 
 // watchPools calls read for each pool in each reconcileInterval, and returns the source of the results. A pool that cannot

@@ -37,6 +37,7 @@ func (s Sources) State() status.Host {
 	if stats := partOf(s.NodeStats); stats != nil {
 		h.Node = &status.Node{LostSessions: stats.Lost, Locations: valueOf(s.Locations), UsedPools: slices.Collect(maps.Keys(stats.Direct)), Isolation: valueOf(s.Isolation)}
 		h.Node.MissingPaths, h.Node.AddressChange = valueOf(s.MissingPaths), valueOf(s.AddressChange)
+		h.Node.Filesystems = valueOf(s.Filesystems)
 	}
 	for _, operations := range s.Operations {
 		for _, running := range operations() {

@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/node/trim"
 	"github.com/tarn-csi/tarn/pkg/status"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs/cloning"
 )
 
@@ -46,6 +47,8 @@ type Sources struct {
 	NodeStats func() sweep.Stats
 	// MissingPaths returns the portals that each of the node's working disks lacks.
 	MissingPaths func() map[string][]string
+	// Filesystems returns the conditions of the filesystems on the node's disks, by volume.
+	Filesystems func() map[string][]volume.Condition
 	// AddressChange returns an error if the node's ID has an outdated address.
 	AddressChange func() error
 	// Isolation is nil unless the node isolates its pods.

@@ -160,20 +160,8 @@ func (s *Service) publicationHealth(ctx context.Context, list *conditions, r *He
 // filesystemHealth adds a condition to the list for each problem of a mounted filesystem. It
 // accesses the filesystem only if the storage target is reachable.
 func (s *Service) filesystemHealth(ctx context.Context, list *conditions, r *record.Stage, i mount.Info, reachable bool) error {
-	switch {
-	case slices.Contains(i.SuperOptions, "shutdown"):
-		list.add(volume.Inaccessible, "FilesystemShutDown", "the filesystem has shut down after an error: unpublish the volume and stage it again")
-	case !r.ReadOnly && isFilesystemReadOnly(i):
-		list.add(volume.Degraded, "FilesystemReadOnly", "the filesystem has become read-only after an error: unpublish the volume and stage it again")
-	}
-	if r.Kind() != volume.Filesystem {
-		count, err := s.filesystems.ErrorCount(i.Major, i.Minor)
-		if err != nil {
-			return err
-		}
-		if count > 0 {
-			list.add(volume.Degraded, "FilesystemErrors", "the filesystem has recorded %d errors: unstage the volume and stage it again to run fsck", count)
-		}
+	if err := s.recordedFaults(list, r, i); err != nil {
+		return err
 	}
 	if !reachable {
 		return nil

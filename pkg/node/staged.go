@@ -13,7 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// Staged gives background work access to the staged volumes. It implements paths.Node, trim.Node and tune.Node.
+// Staged gives background work access to the staged volumes. It implements inspect.Node, paths.Node, trim.Node and tune.Node.
 type Staged struct{ s *Service }
 
 // Staged returns the view of the staged volumes.

@@ -14,6 +14,8 @@ type Node struct {
 	LostSessions int
 	// MissingPaths holds the portals that each working disk lacks, by volume.
 	MissingPaths map[string][]string
+	// Filesystems holds the conditions of the filesystems on staged disks, by volume.
+	Filesystems map[string][]volume.Condition
 	// Locations is nil without a directory. UsedPools lists the pools with staged volumes.
 	Locations directory.Locations
 	UsedPools []string
@@ -63,6 +65,7 @@ func (n *Node) examine() (l Results) {
 	}
 	l = append(l, n.Isolation.examine()...)
 	l = append(l, n.examinePaths(), rule("node address", when(n.AddressChange != nil, NodeAddressChanged, "node address changed", "%v", n.AddressChange)))
+	l = append(l, n.examineFilesystems()...)
 	sessions := count(n.LostSessions, "disk session")
 	return append(l, rule("iscsi sessions", when(n.LostSessions > 0, SessionsLost, sessions+" lost", "%s cannot reach the storage host", sessions)))
 }
@@ -72,4 +75,22 @@ func (n *Node) examinePaths() Result {
 	slices.Sort(portals)
 	return rule("paths", when(len(volumes) > 0, PathsMissing, count(len(volumes), "volume")+" with a missing path",
 		"no path to %s works for %s", volume.ShortList(slices.Compact(portals)), volume.ShortList(volumes)))
+}
+
+// examineFilesystems distinguishes the filesystems that refuse writes from those that have only recorded errors.
+func (n *Node) examineFilesystems() Results {
+	var failed, erring []string
+	for id, conditions := range n.Filesystems {
+		if slices.ContainsFunc(conditions, func(c volume.Condition) bool { return c.Reason != string(FilesystemErrors) }) {
+			failed = append(failed, id)
+		} else {
+			erring = append(erring, id)
+		}
+	}
+	return Results{
+		rule("filesystems", when(len(failed) > 0, FilesystemFailed, count(len(failed), "filesystem")+" failed",
+			"the filesystem has shut down or become read-only after an error on %s", nameVolumes(failed, nil))),
+		rule("filesystems", when(len(erring) > 0, FilesystemErrors, count(len(erring), "filesystem")+" with errors",
+			"the filesystem has recorded errors on %s", nameVolumes(erring, nil))),
+	}
 }

@@ -97,6 +97,8 @@ const (
 	PathsMissing       Reason = "PathsMissing"
 	NodeAddressChanged Reason = "NodeAddressChanged"
 	SessionsLost       Reason = "SessionsLost"
+	FilesystemFailed   Reason = "FilesystemFailed"
+	FilesystemErrors   Reason = "FilesystemErrors"
 	PoolClaimedTwice   Reason = "PoolClaimedTwice"
 	PoolNotServed      Reason = "PoolNotServed"
 	PoolNotReported    Reason = "PoolNotReported"
@@ -182,6 +184,8 @@ var reasons = map[Reason]struct {
 	NodeAddressChanged: {Critical, "restart Tarn on this node, and then drain the node or stop its pods once"},
 	PathsMissing:       {Warning, "check the link to that address, and the log of the node"},
 	SessionsLost:       {Critical, "check the network, and for iSCSI `iscsiadm -m session -P 1`"},
+	FilesystemFailed:   {Critical, "find the cause in `dmesg` on this node, such as an outage or a full pool, then stop the workload and start it again"},
+	FilesystemErrors:   {Warning, "see `dmesg` on this node, then stop the workload and start it again, which checks the filesystem"},
 	PoolClaimedTwice:   {Critical, "see `tarn directory`"},
 	PoolNotServed:      {Critical, "see `tarn directory`"},
 	PoolNotReported:    {Warning, "see `tarn directory`"},

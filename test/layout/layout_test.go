@@ -74,7 +74,7 @@ var layers = [][]string{
 	{"pkg/replica/fit", "pkg/replica/peer", "pkg/replica/receive", "pkg/replica/send", "pkg/replica/shed"},
 	{"pkg/replica/manifest"},
 	{"pkg/controller", "pkg/node/follow", "pkg/node"},
-	{"pkg/node/isolate", "pkg/node/paths", "pkg/node/ready", "pkg/node/reconnect", "pkg/node/subscribe", "pkg/node/sweep", "pkg/node/trim", "pkg/node/tune"},
+	{"pkg/node/inspect", "pkg/node/isolate", "pkg/node/paths", "pkg/node/ready", "pkg/node/reconnect", "pkg/node/subscribe", "pkg/node/sweep", "pkg/node/trim", "pkg/node/tune"},
 	{"pkg/node/record"},
 
 	// The parts of the controller.

@@ -51,6 +51,7 @@ type state struct {
 	cluster         status.Cluster
 	node            sweep.Stats
 	paths           map[string][]string
+	filesystems     map[string][]volume.Condition
 	isolation       status.Isolation
 	location        directory.Status
 	host            status.FleetHost
@@ -92,7 +93,7 @@ func (s *state) sources() monitoring.Sources {
 		CutOff: always(s.cutOff), AddressChange: always(s.addressChange), UnsavedKeys: always(s.unsaved),
 		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.reconciled), Backups: always([]report.BackupTarget{s.target}),
 		Replicas: always([]report.Replica{s.replica}), Standby: s.standby, Failover: always(s.failover),
-		Damage:    always([]status.Damage{s.damage}),
+		Damage: always([]status.Damage{s.damage}), Filesystems: always(s.filesystems),
 		Schedules: always(map[string]error{s.volume.ID: s.schedule}), Isolation: always(s.isolation), MissingPaths: always(s.paths),
 		Cloning:   always(s.cloning),
 		NodeStats: always(s.node), Locations: always(directory.Locations{{Pool: "tank", Protocol: "cable"}: {Status: s.location, Reason: "the cause"}}),
@@ -142,6 +143,15 @@ func ofPool(reason status.Reason, severity volume.Severity) func(*state) {
 		ofVolume(reason, severity).change(s)
 		if s.pool.Condition = &s.volume.Conditions[0]; severity == volume.Inaccessible {
 			s.pool.Err, s.reconciled.Err = errCause, errCause
+		}
+	}
+}
+
+func ofFilesystem(reasons ...string) func(*state) {
+	return func(s *state) {
+		s.filesystems = map[string][]volume.Condition{}
+		for _, reason := range reasons {
+			s.filesystems["tank/data"] = append(s.filesystems["tank/data"], volume.Condition{Reason: reason})
 		}
 	}
 }
@@ -298,6 +308,9 @@ var table = []row{
 	{"NodeAddressChanged", critical, "node address changed", local, func(s *state) { s.addressChange = errors.New("192.0.2.20 is gone") }},
 	{"PathsMissing", warning, "1 volume with a missing path", local, func(s *state) { s.paths = map[string][]string{"tank/data": {"192.0.2.11:3260"}} }},
 	{"SessionsLost", critical, "1 disk session lost", local, func(s *state) { s.node.Lost = 1 }},
+	{"FilesystemErrors", warning, "1 filesystem with errors", local, ofFilesystem("FilesystemErrors")},
+	{"FilesystemFailed", critical, "1 filesystem failed", local, ofFilesystem("FilesystemReadOnly", "FilesystemErrors")},
+	{"FilesystemFailed", critical, "1 filesystem failed", local, ofFilesystem("FilesystemShutDown")},
 	{"PoolClaimedTwice", critical, "pool tank claimed twice", local, func(s *state) { s.location = directory.Conflict }},
 	{"PoolNotServed", critical, "pool tank not served", local, func(s *state) { s.location = directory.Nowhere }},
 	{"PoolNotReported", warning, "pool tank not reported", local, func(s *state) { s.location = directory.Unknown }},

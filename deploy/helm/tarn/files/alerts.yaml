@@ -213,6 +213,20 @@ groups:
         annotations:
           summary: '{{ $value }} disk sessions of node {{ $labels.instance }} are down'
           description: I/O on the affected volumes hangs until the storage host is reachable. Check the network, and for iSCSI `iscsiadm -m session -P 1`.
+      - alert: TarnFilesystemFailed
+        expr: tarn_problems{reason="FilesystemFailed"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Filesystems on node {{ $labels.instance }} have shut down or become read-only
+          description: Their pods cannot write. `tarn status` on that node names the volumes. Remove the cause, then stop the workload and start it again.
+      - alert: TarnFilesystemErrors
+        expr: tarn_problems{reason="FilesystemErrors"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Filesystems on node {{ $labels.instance }} have recorded errors
+          description: Run `tarn status` on that node for the volumes. Stop the workload and start it again, which checks the filesystem.
       - alert: TarnPathsMissing
         expr: tarn_problems{reason="PathsMissing"} > 0
         for: 5m
