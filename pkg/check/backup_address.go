@@ -8,7 +8,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/lazy"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -48,15 +47,7 @@ func (h host) zpoolAt(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for dir = resolveExisting(filepath.Clean(dir)); ; dir = filepath.Dir(dir) {
-		at := mount.MountsAt(table, dir)
-		if len(at) > 0 && at[len(at)-1].FSType == "zfs" {
-			return zfs.PoolOf(at[len(at)-1].Source), nil
-		}
-		if len(at) > 0 || dir == "/" {
-			return "", nil
-		}
-	}
+	return zfs.PoolAt(table, resolveExisting(filepath.Clean(dir))), nil
 }
 
 // resolveExisting resolves the symbolic links in the part of an absolute path that exists.

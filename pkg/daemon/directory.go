@@ -71,6 +71,7 @@ func listenDirectory(c config.Config, volumes *controller.Service, tlsFiles *cer
 		return nil, err
 	}
 	d := &hostDirectory{server: server.New(log), tlsFiles: tlsFiles, volumes: volumes, host: host, config: c, log: log, leaving: map[string]int{}}
+	d.server.VisibleZpools = d.visibleZpools
 	if d.late, err = newLateAddresses(c, check.InterfaceAddresses); err != nil {
 		return nil, err
 	}
@@ -119,6 +120,14 @@ func (d *hostDirectory) publish(ctx context.Context) error {
 		d.reports[i].IsLeaving, d.reports[i].RouterPort = d.leaving[r.Pool] > 0, d.config.Routing.Port
 	}
 	return errors.Join(d.late.narrow(d.reports), d.server.Publish(d.reports))
+}
+
+func (d *hostDirectory) visibleZpools() []string {
+	guids, err := directory.VisibleZpools(os.DirFS("/"))
+	if err != nil {
+		d.log.WithError(err).Warn("cannot list the ZFS pools that this host can import")
+	}
+	return guids
 }
 
 // addKeyIDs adds the current key ID of each KMS to a host's identity. A KMS that has never answered

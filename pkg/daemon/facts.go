@@ -26,7 +26,7 @@ func (d *daemon) watchFacts(background context.Context) error {
 	}
 	client.UseModule()
 	d.watchDamage(background, client)
-	return nil
+	return d.watchRisks(background, client)
 }
 
 func (d *daemon) watchDamage(background context.Context, client *zfs.Client) {
@@ -46,6 +46,9 @@ func (d *daemon) watchFilesystems(background context.Context, staged inspect.Nod
 	d.mon.sources.Filesystems = inspector.Conditions
 	d.repeat(background, d.cfg.ReconcileInterval, "inspect the staged filesystems", inspector.Inspect)
 }
+
+// errPoolUnusable makes watchPools keep the last result of a pool.
+var errPoolUnusable = fault.New(fault.Unavailable, "the pool cannot be used")
 
 // watchPools calls read for each pool in each reconcileInterval, and returns the source of the results. A pool that cannot
 // be read keeps its last result, and delays no other pool.

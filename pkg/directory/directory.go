@@ -111,6 +111,8 @@ type Answer struct {
 	Subscribers []Subscriber `json:"subscribers"`
 	// Fitness is nil unless the host is highly available. Older hosts omit it.
 	Fitness *Fitness `json:"fitness,omitempty"`
+	// VisibleZpools is the result of that function on the host. Older hosts omit it.
+	VisibleZpools []string `json:"visibleZpools,omitempty"`
 	// Err is the reason why the server does not answer, or nil.
 	Err error `json:"-"`
 }

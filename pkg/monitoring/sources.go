@@ -35,6 +35,8 @@ type Sources struct {
 	LastReconcile func() report.Reconcile
 	// Damage returns the permanent errors of each pool that has been read.
 	Damage func() []status.Damage
+	// Risks returns the settings that can endanger the volumes of each pool.
+	Risks func() []status.Risk
 	// Totals and Rates return the space and the I/O of each volume. meter.Meter documents them.
 	Totals func(context.Context) report.Usage
 	Rates  func(ctx context.Context, period time.Duration) (report.Usage, error)

@@ -28,6 +28,7 @@ type Host struct {
 	KMS         []KMS
 	Reconcile   *report.Reconcile
 	Damage      []Damage
+	Risks       []Risk
 	Cloning     cloning.Risk
 	Replication Replication
 	Backups     []report.BackupTarget
@@ -95,7 +96,7 @@ func (h Host) Examine(now time.Time) Results {
 		l = append(l, rule("kms "+k.Name, when(k.Err != nil, KMSUnhealthy, "KMS "+k.Name+" unhealthy", "%v", k.Err)))
 	}
 	l = slices.Concat(l, examineStorage(h.Reconcile, h.Failover != nil), examineSchedules(h.Schedules, h.Reconcile), examineBackups(h.Backups, h.Reconcile, now), h.Node.examine())
-	l = append(l, h.examineDamage()...)
+	l = slices.Concat(l, h.examineDamage(), h.examineRisks())
 	l = append(l, examineCloning(h.Cloning, h.Reconcile)...)
 	operations := count(h.Overdue, "operation")
 	l = append(l, rule("operations", when(h.Overdue > 0, OperationOverdue, operations+" overdue", "the locks of %s are still held after the timeout", operations)))

@@ -65,7 +65,7 @@ func (d Damage) advice() string {
 // nameVolumes lists some of the volumes, with their claims if the last reconcile has them. r can be nil.
 func nameVolumes(ids []string, r *report.Reconcile) string {
 	owners := map[string]string{}
-	if r != nil {
+	if r != nil && len(ids) > 0 {
 		for _, p := range r.Pools {
 			for i := range p.Volumes {
 				if v := &p.Volumes[i]; v.Owner.Claim != "" || v.Owner.Pod != "" {

@@ -40,6 +40,7 @@ const (
 	ReconcileFailed Reason = "ReconcileFailed"
 	DatasetMissing  Reason = "DatasetMissing"
 	DataDamaged     Reason = "DataDamaged"
+	DataAtRisk      Reason = "DataAtRisk"
 
 	BlockCloningUnsafe Reason = "BlockCloningUnsafe"
 )
@@ -143,6 +144,7 @@ var reasons = map[Reason]struct {
 	ReconcileFailed: {Warning, ""},
 	DatasetMissing:  {Critical, "restore the dataset, or delete its claim and restart Tarn"},
 	DataDamaged:     {Critical, ""},
+	DataAtRisk:      {Warning, ""},
 
 	LocalVolumeNearlyFull: {Warning, "expand its claim, or free up space"},
 	LocalWritesUnsaved:    {Critical, "expand its claim or free up space at once, check its data, and run `zfs inherit tarn:unsaved-writes` on its dataset"},

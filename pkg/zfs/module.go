@@ -27,9 +27,10 @@ type module interface {
 	// isLastEvent reports whether the event queue is known to end with the event that has this number.
 	isLastEvent(number uint64) bool
 	damage(pool string) (Damage, error)
+	poolProperties(pool string) (nvlist, error)
 }
 
-// UseModule lets Lookup, GetWithParent, Inherited, Space, ScanChildren, LoadKey, Damage and Events send their requests
+// UseModule lets Lookup, GetWithParent, Inherited, Space, ScanChildren, LoadKey, Damage, HasMultihost and Events send their requests
 // directly to the ZFS kernel module. If that fails for any reason, they run zfs(8), which reports the cause.
 // UseModule must be called before the client is used.
 func (c *Client) UseModule() {
@@ -45,6 +46,7 @@ const (
 	iocDatasetListNext = 0x5a14
 	iocErrorLog        = 0x5a20
 	iocDatasetName     = 0x5a24
+	iocPoolProperties  = 0x5a27
 	iocLoadKey         = 0x5a49
 	iocEventsNext      = 0x5a81
 	iocEventsSeek      = 0x5a83
@@ -132,6 +134,11 @@ type connection struct {
 
 // read sends a request whose response is a list of properties.
 func (c *connection) read(request uintptr, name string, cookie uint64) (nvlist, error) {
+	return c.readKept(request, name, cookie, isConverted)
+}
+
+// readKept is like read, but returns the properties for which keep is true.
+func (c *connection) readKept(request uintptr, name string, cookie uint64, keep func(name []byte) bool) (nvlist, error) {
 	err := c.send(request, name, cookie, nil)
 	if needed := c.request.outputBytes; errors.Is(err, unix.ENOMEM) && needed > uint64(len(c.output)) {
 		c.output = make([]byte, needed)
@@ -140,7 +147,7 @@ func (c *connection) read(request uintptr, name string, cookie uint64) (nvlist, 
 	if err != nil {
 		return nil, err
 	}
-	return decodeNvlist(c.output, isConverted)
+	return decodeNvlist(c.output, keep)
 }
 
 // send runs one ioctl.

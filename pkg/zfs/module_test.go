@@ -48,11 +48,12 @@ type fixedModule struct {
 	err  error
 }
 
-func (m fixedModule) properties(string) (nvlist, error) { return m.list, m.err }
-func (m fixedModule) loadKey(string, []byte) error      { return m.err }
-func (fixedModule) loadID() uint64                      { return 0 }
-func (fixedModule) isLastEvent(uint64) bool             { return false }
-func (fixedModule) damage(string) (Damage, error)       { return Damage{}, nil }
+func (m fixedModule) properties(string) (nvlist, error)   { return m.list, m.err }
+func (m fixedModule) loadKey(string, []byte) error        { return m.err }
+func (fixedModule) loadID() uint64                        { return 0 }
+func (fixedModule) isLastEvent(uint64) bool               { return false }
+func (fixedModule) damage(string) (Damage, error)         { return Damage{}, nil }
+func (fixedModule) poolProperties(string) (nvlist, error) { return nil, nil }
 
 func (m fixedModule) children(_ context.Context, _ string, found func(string, nvlist)) error {
 	found("tank/v", m.list)

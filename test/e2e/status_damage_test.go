@@ -58,7 +58,9 @@ func TestStatusReportsPermanentErrors(t *testing.T) {
 	share.parameters = map[string]string{"protocol": "nfs", "csi.storage.k8s.io/pvc/namespace": "shop", "csi.storage.k8s.io/pvc/name": "photos"}
 	create(t, share, "share")
 	create(t, kinds[0], "intact")
-	create(t, kinds[3], "disk")
+	disk := kinds[3]
+	disk.parameters = map[string]string{"protocol": "iscsi"}
+	create(t, disk, "disk")
 	scrub := func() { realhost.Sh(t, "zpool", "scrub", "-w", pool.Name) }
 	mountpoint := func(dataset string) string {
 		if realhost.Sh(t, "zfs", "get", "-H", "-o", "value", "mounted", dataset) != "yes\n" {

@@ -34,7 +34,7 @@ func startWatchful(t *testing.T, parent string, args ...string) {
 			t.Error(err)
 		}
 	})
-	if err := errors.Join(certs.Create(filepath.Join(d.Dir, "state", "certs"), nil), d.Enable(diskProtocol), d.Start(t.Context())); err != nil {
+	if err := errors.Join(certs.Create(filepath.Join(d.Dir, "state", "certs"), nil), d.Start(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 }

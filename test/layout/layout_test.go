@@ -50,6 +50,9 @@ var layers = [][]string{
 	// The connection between machines.
 	{"pkg/link"},
 
+	// The settings that endanger data.
+	{"pkg/risk"},
+
 	// Interfaces to the outside.
 	{"pkg/csi", "pkg/command/keyexport", "pkg/kube/keyservice", "pkg/ha/agent", "pkg/monitoring"},
 	{"pkg/ha/fitness", "pkg/ha/lastgood"},

@@ -42,6 +42,7 @@ type state struct {
 	pool            report.Pool
 	volume          report.Volume
 	damage          status.Damage
+	risk            status.Risk
 	replica         report.Replica
 	standby         status.Standby
 	target          report.BackupTarget
@@ -69,6 +70,7 @@ func healthy() *state {
 		replica:    report.Replica{Pool: "tank", Role: report.RoleActive, Host: "b", Synced: now.Add(-2 * time.Hour), IntervalSeconds: 3600, HeldBytes: 2, AvailableBytes: 11},
 		standby:    status.Standby{Host: "b", Interval: time.Hour},
 		damage:     status.Damage{Pool: "tank", Zpool: "vault"},
+		risk:       status.Risk{Subject: "sync of vault/csi", Pool: "tank", Summary: "sync disabled", Cause: "the cause"},
 		failover: status.Failover{
 			Pool: "tank", Host: "a", Active: "a", Upkeep: status.Upkeep{Verified: now.Add(-34 * day)},
 			Copies: []status.Copy{{Host: "a", Current: true}, {Host: "b", Current: true}},
@@ -93,7 +95,7 @@ func (s *state) sources() monitoring.Sources {
 		CutOff: always(s.cutOff), AddressChange: always(s.addressChange), UnsavedKeys: always(s.unsaved),
 		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.reconciled), Backups: always([]report.BackupTarget{s.target}),
 		Replicas: always([]report.Replica{s.replica}), Standby: s.standby, Failover: always(s.failover),
-		Damage: always([]status.Damage{s.damage}), Filesystems: always(s.filesystems),
+		Damage: always([]status.Damage{s.damage}), Risks: always([]status.Risk{s.risk}), Filesystems: always(s.filesystems),
 		Schedules: always(map[string]error{s.volume.ID: s.schedule}), Isolation: always(s.isolation), MissingPaths: always(s.paths),
 		Cloning:   always(s.cloning),
 		NodeStats: always(s.node), Locations: always(directory.Locations{{Pool: "tank", Protocol: "cable"}: {Status: s.location, Reason: "the cause"}}),
@@ -224,6 +226,7 @@ var table = []row{
 	{"RelockPostponed", warning, "1 volume of pool tank not relocked", ofHost, func(s *state) { s.pool.PostponedRelocks = []string{"tank/data"} }},
 
 	{"PoolDegraded", warning, "pool tank degraded", ofHost, ofPool("PoolDegraded", volume.Degraded)},
+	{"DataAtRisk", warning, "pool tank has sync disabled", ofHost, func(s *state) { s.risk.Volumes = []string{"tank/data"} }},
 	{"DataDamaged", critical, "pool tank damaged", ofHost, func(s *state) { s.damage.Volumes = []string{"tank/data"} }},
 	{"DataDamaged", critical, "pool tank damaged", ofHost, func(s *state) { s.damage.Datasets = []string{"vault/home"} }},
 	{"DataDamaged", critical, "pool tank damaged", ofHost, func(s *state) { s.damage.InMetadata = true }},

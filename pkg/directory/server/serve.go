@@ -151,6 +151,9 @@ func (s *Server) statusHandler() grpc.MethodHandler {
 		if s.Fitness != nil {
 			answer.Fitness = s.Fitness()
 		}
+		if s.VisibleZpools != nil {
+			answer.VisibleZpools = s.VisibleZpools()
+		}
 		data, err := json.Marshal(answer)
 		return wrapperspb.Bytes(data), err
 	}

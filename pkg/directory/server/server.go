@@ -29,6 +29,8 @@ import (
 type Server struct {
 	// Fitness completes the answer of the status method. It is optional, and must be set before Serve.
 	Fitness func() *directory.Fitness
+	// VisibleZpools is likewise optional.
+	VisibleZpools func() []string
 	// Roster is likewise optional, and answers wire.RosterMethod.
 	Roster func() any
 

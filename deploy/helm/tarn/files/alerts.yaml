@@ -61,6 +61,13 @@ groups:
         annotations:
           summary: ZFS has found permanent errors in a pool on {{ or $labels.storage_host $labels.instance }}
           description: Some data cannot be read. `tarn status` names the volumes and the remedy. Act before the last good backup expires.
+      - alert: TarnDataAtRisk
+        expr: tarn_problems{reason="DataAtRisk"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A setting on {{ or $labels.storage_host $labels.instance }} can lose the data of volumes
+          description: A repository is inside the pool that it protects, the parent has sync=disabled, or shared disks lack multihost. `tarn status` names the setting and the remedy.
       - alert: TarnPoolUnlisted
         expr: tarn_pool_listed == 0 and tarn_pool_usable == 1
         for: 30m

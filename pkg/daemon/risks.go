@@ -1,0 +1,53 @@
+package daemon
+
+import (
+	"context"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/directory/client"
+	"github.com/tarn-csi/tarn/pkg/ha/lastgood"
+	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/risk"
+	"github.com/tarn-csi/tarn/pkg/status"
+)
+
+// resolveInterval is long, so that an automount of a repository can expire.
+const resolveInterval = time.Hour
+
+// watchRisks reports the settings that endanger the volumes of the last reconcile.
+func (d *daemon) watchRisks(background context.Context, zfs risk.ZFS) error {
+	host, err := os.Hostname()
+	if err != nil {
+		return err
+	}
+	sharing := &risk.Sharing{Host: host, Cluster: lastgood.Files{}.Cluster, GUID: func(pool string) string { return d.volumes.Pools().Find(pool).ImportState().GUID }}
+	if servers := d.cfg.Directory.Servers; d.cfg.HasMovablePools() && len(servers) > 1 {
+		d.repeat(background, d.cfg.ReconcileInterval, "query the other hosts", func(ctx context.Context) error {
+			sharing.Update(client.Query(ctx, client.Options{Servers: servers, TLS: d.tlsFiles.Client})) // other problems report a silent host
+			return nil
+		})
+	}
+	finder := risk.Finder{ZFS: zfs, Mounts: mount.Table, Repositories: risk.NewRepositories(d.cfg.Backup.Targets), IsShared: sharing.IsShared}
+	abandonable := op.NewTable().Runner(op.Spec{What: "resolve"}) // a repository that hangs must not delay the exit
+	d.repeat(background, resolveInterval, "find the directories of the repositories", func(ctx context.Context) error {
+		return abandonable.Do(ctx, func(context.Context) error { return finder.Repositories.Resolve() })
+	})
+	byPool := watchPools(background, d, "examine the settings", func(ctx context.Context, p *pool.Pool) ([]status.Risk, error) {
+		pools := d.volumes.Reconciler().Last().Pools
+		i := slices.IndexFunc(pools, func(listed report.Pool) bool { return listed.Name == p.Name })
+		if i < 0 || p.ImportState().IsAbsent() {
+			return nil, nil
+		}
+		if pools[i].Err != nil || p.Err() != nil {
+			return nil, errPoolUnusable
+		}
+		return finder.Find(ctx, pools[i])
+	})
+	d.mon.sources.Risks = func() []status.Risk { return slices.Concat(byPool()...) }
+	return nil
+}
