@@ -17,6 +17,7 @@ import (
 
 // watchFacts starts the loops that look for harm to the data, which no call and no reconcile would notice.
 func (d *daemon) watchFacts(background context.Context) error {
+	d.watchLosses(background)
 	if d.volumes == nil {
 		return nil
 	}

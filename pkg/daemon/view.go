@@ -7,6 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/link"
+	"github.com/tarn-csi/tarn/pkg/lost"
 	"github.com/tarn-csi/tarn/pkg/router/view"
 )
 
@@ -43,6 +44,7 @@ func (d *daemon) handleView(on *link.Server) *view.Source {
 	state.CSIDriver, state.NodeStats, state.Trims, state.Locations, state.DirectoryServer = nil, nil, nil, nil, nil // they do not describe the storage
 	source := &view.Source{State: state, Inventory: d.volumes.Observer().PoolInventory, Claims: kube.NewClaimQueue(claimRecords(d.volumes)), Relay: &d.relay}
 	source.Handle(on)
+	view.HandleLost(on, lost.Host{Volumes: d.volumes}.Find)
 	check.Handle(on, d.cfg, d.backupCheck, d.runner, func(ctx context.Context, target string) ([]string, error) {
 		r, err := d.backups.Review(ctx, backup.Scope{Target: target}, nil)
 		return r.Warnings, err

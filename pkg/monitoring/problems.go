@@ -29,7 +29,7 @@ func (s Sources) State() status.Host {
 		Reconcile: partOf(s.LastReconcile), Failover: partOf(s.Failover), Fleet: partOf(s.Fleet), Schedules: valueOf(s.Schedules), CutOff: valueOf(s.CutOff),
 		UnsavedKeys: valueOf(s.UnsavedKeys),
 	}
-	h.Damage, h.Risks = valueOf(s.Damage), valueOf(s.Risks)
+	h.Damage, h.Risks, h.Lost = valueOf(s.Damage), valueOf(s.Risks), valueOf(s.Lost)
 	h.Cloning = valueOf(s.Cloning)
 	for _, k := range valueOf(s.KMS) {
 		h.KMS = append(h.KMS, status.KMS{Name: k.Name, Err: k.Err})

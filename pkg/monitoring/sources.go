@@ -37,6 +37,8 @@ type Sources struct {
 	Damage func() []status.Damage
 	// Risks returns the settings that can endanger the volumes of each pool.
 	Risks func() []status.Risk
+	// Lost returns the objects of the cluster whose data is missing.
+	Lost func() status.Lost
 	// Totals and Rates return the space and the I/O of each volume. meter.Meter documents them.
 	Totals func(context.Context) report.Usage
 	Rates  func(ctx context.Context, period time.Duration) (report.Usage, error)

@@ -29,6 +29,7 @@ type Host struct {
 	Reconcile   *report.Reconcile
 	Damage      []Damage
 	Risks       []Risk
+	Lost        Lost
 	Cloning     cloning.Risk
 	Replication Replication
 	Backups     []report.BackupTarget
@@ -96,7 +97,7 @@ func (h Host) Examine(now time.Time) Results {
 		l = append(l, rule("kms "+k.Name, when(k.Err != nil, KMSUnhealthy, "KMS "+k.Name+" unhealthy", "%v", k.Err)))
 	}
 	l = slices.Concat(l, examineStorage(h.Reconcile, h.Failover != nil), examineSchedules(h.Schedules, h.Reconcile), examineBackups(h.Backups, h.Reconcile, now), h.Node.examine())
-	l = slices.Concat(l, h.examineDamage(), h.examineRisks())
+	l = slices.Concat(l, h.examineDamage(), h.examineRisks(), h.Lost.examine())
 	l = append(l, examineCloning(h.Cloning, h.Reconcile)...)
 	operations := count(h.Overdue, "operation")
 	l = append(l, rule("operations", when(h.Overdue > 0, OperationOverdue, operations+" overdue", "the locks of %s are still held after the timeout", operations)))

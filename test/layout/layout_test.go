@@ -62,7 +62,7 @@ var layers = [][]string{
 	{"pkg/csi/page", "pkg/directory/wire", "pkg/ha/blockers", "pkg/ha/drbd", "pkg/ha/ocf", "pkg/ha/pacemaker", "pkg/ha/writecache", "proto/csi/v0"},
 
 	// The rules for problems, and the facts that only they need.
-	{"pkg/damage"},
+	{"pkg/damage", "pkg/lost"},
 	{"pkg/status"},
 
 	// Services, which hold the policy.

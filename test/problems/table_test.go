@@ -42,6 +42,7 @@ type state struct {
 	pool            report.Pool
 	volume          report.Volume
 	damage          status.Damage
+	lost            status.Lost
 	risk            status.Risk
 	replica         report.Replica
 	standby         status.Standby
@@ -95,7 +96,7 @@ func (s *state) sources() monitoring.Sources {
 		CutOff: always(s.cutOff), AddressChange: always(s.addressChange), UnsavedKeys: always(s.unsaved),
 		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.reconciled), Backups: always([]report.BackupTarget{s.target}),
 		Replicas: always([]report.Replica{s.replica}), Standby: s.standby, Failover: always(s.failover),
-		Damage: always([]status.Damage{s.damage}), Risks: always([]status.Risk{s.risk}), Filesystems: always(s.filesystems),
+		Damage: always([]status.Damage{s.damage}), Lost: always(s.lost), Risks: always([]status.Risk{s.risk}), Filesystems: always(s.filesystems),
 		Schedules: always(map[string]error{s.volume.ID: s.schedule}), Isolation: always(s.isolation), MissingPaths: always(s.paths),
 		Cloning:   always(s.cloning),
 		NodeStats: always(s.node), Locations: always(directory.Locations{{Pool: "tank", Protocol: "cable"}: {Status: s.location, Reason: "the cause"}}),
@@ -244,6 +245,8 @@ var table = []row{
 	{"LastCheckFailed", warning, "last check failed", ofHost, func(s *state) { s.reconciled.Err = errCause }},
 	{"ReconcileFailed", warning, "1 volume degraded", ofHost, func(s *state) { s.volume.Trouble = "the cause" }},
 	{"DatasetMissing", critical, "1 volume missing", ofHost, func(s *state) { s.reconciled.Lost, s.volume.ID = []report.Entry{s.volume.Entry}, "tank/other" }},
+	{"VolumeLost", critical, "1 claim without a volume", local, func(s *state) { s.lost.Claims = []string{"shop/data"} }},
+	{"SnapshotLost", warning, "2 snapshots lost", local, func(s *state) { s.lost.Snapshots = []string{"shop/monday", "shop/tuesday"} }},
 	ofVolume("PropertiesUnreadable", volume.Inaccessible),
 	ofVolume("EncryptionKeyMissing", volume.Inaccessible),
 	ofVolume("NotMounted", volume.Inaccessible),

@@ -22,8 +22,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/daemon"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/lost"
 	"github.com/tarn-csi/tarn/pkg/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/router"
+	"github.com/tarn-csi/tarn/pkg/router/view"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
 	"github.com/tarn-csi/tarn/test/fake/fakesite"
 	"github.com/tarn-csi/tarn/test/inprocess"
@@ -66,6 +68,7 @@ func (s *site) addWith(change func(*inprocess.Parts), name string, pools ...stri
 	earlier := source.New(s.t.Context(), source.Config{Volumes: h.driver.Volumes, Backups: backup.New(backup.Config{})})
 	driver.Register(h.Calls.Server, &driver.Identity{}, &driver.Controller{Volumes: h.driver.Volumes, Source: earlier}, nil)
 	router.HandleSource(h.Calls, earlier)
+	view.HandleLost(h.Calls, lost.Host{Volumes: h.driver.Volumes}.Find)
 	h.Start(directory.Online)
 	return h
 }

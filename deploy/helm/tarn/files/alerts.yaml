@@ -450,6 +450,20 @@ groups:
         annotations:
           summary: Published volumes have lost their datasets on {{ or $labels.storage_host $labels.instance }}
           description: Restore the datasets, or delete their claims and restart Tarn. The status page names the first.
+      - alert: TarnVolumeLost
+        expr: max by (job) (tarn_problems{reason="VolumeLost"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Bound claims have no volume in their pool (job {{ $labels.job }})
+          description: Their pods cannot start. `tarn status` names the claims. Restore the volumes, or delete the claims.
+      - alert: TarnSnapshotLost
+        expr: max by (job) (tarn_problems{reason="SnapshotLost"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: VolumeSnapshots have no snapshot in their pool (job {{ $labels.job }})
+          description: They cannot be restored. `tarn status` names them. Look in `zpool history` for a tool that prunes or promotes.
       - alert: TarnScheduleFailed
         expr: tarn_problems{reason="ScheduleFailed"} > 0
         for: 15m
