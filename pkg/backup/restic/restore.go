@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -32,11 +33,11 @@ func (r *Repository) RestoreFiles(ctx context.Context, id string, m Mount, p Pro
 // restoreFiles completes a command that has only further arguments, their input and the receivers of lines.
 func (r *Repository) restoreFiles(ctx context.Context, id string, c command, m Mount, p Progress) error {
 	args := append([]string{"restore", id, "--json", "--sparse", "--include=/" + filesName}, c.args...)
-	c.args, c.mount, c.progress = append(args, "--target=."), m, p
+	c.args, c.mount, c.progress = slices.Concat(args, []string{"--target=."}), m, p
 	out, err := r.restore(ctx, c)
 	if ctx.Err() == nil && out.lacksOnlyUnfitFiles() {
 		// restic saves with relative paths, but restores with absolute ones.
-		c.args, c.mount, c.progress = append(args, "--target="+shortDir, "--overwrite=if-changed"), alsoInShortDir(m), nil
+		c.args, c.mount, c.progress = slices.Concat(args, []string{"--target=" + shortDir, "--overwrite=if-changed"}), alsoInShortDir(m), nil
 		out, err = r.restore(ctx, c)
 	}
 	switch {

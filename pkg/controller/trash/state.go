@@ -69,12 +69,6 @@ func (t *trashState) size(list []*record.Volume) (sum size, complete bool) {
 	return sum, complete
 }
 
-func (t *trashState) evictions() uint64 {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.evicted
-}
-
 // State returns the last known state of the trash. It runs no command.
 func (b *Bin) State(p *pool.Pool) report.Trash {
 	records := inTrash(p.Index.ListTombstones())

@@ -145,15 +145,17 @@ func (o *Opener) With(ctx context.Context, source string, sizeBytes int64, serve
 	var result error
 	err = poll(waiting, func() error {
 		d, err := w.open(waiting)
-		defer d.Close() //nolint:errcheck // it was only read
-		if err == nil && d.SizeBytes != sizeBytes {
-			err = fmt.Errorf("device %s has %d bytes, but %d bytes are expected", source, d.SizeBytes, sizeBytes)
-		}
-		if err == nil && !wasServed && d.Zvol.AllowsPartitions { // Tarn's zvols have volmode=dev
-			err = o.RetryIfOutdated(ctx, d)
-		}
 		if err != nil {
 			return err
+		}
+		defer d.Close() //nolint:errcheck // it was only read
+		if d.SizeBytes != sizeBytes {
+			return fmt.Errorf("device %s has %d bytes, but %d bytes are expected", source, d.SizeBytes, sizeBytes)
+		}
+		if !wasServed && d.Zvol.AllowsPartitions { // Tarn's zvols have volmode=dev
+			if err := o.RetryIfOutdated(ctx, d); err != nil {
+				return err
+			}
 		}
 		var late *transientOpenError
 		if result = use(d); errors.As(result, &late) {

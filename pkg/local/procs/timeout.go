@@ -22,16 +22,16 @@ const ticks = 10
 func bounded[T any](r Reader, name string, read func() (T, error)) (T, error) {
 	var value, zero T
 	if _, isOverdue := overdue.Load(name); !isOverdue {
-		done, ticker := make(chan error, 1), time.NewTicker(r.Timeout/ticks)
+		var err error
+		done, ticker := make(chan struct{}), time.NewTicker(r.Timeout/ticks)
 		defer ticker.Stop()
 		go func() {
-			var err error
+			defer close(done)
 			value, err = read()
-			done <- err
 		}()
 		for range ticks {
 			select {
-			case err := <-done:
+			case <-done:
 				return value, err
 			case <-ticker.C:
 			}
