@@ -37,6 +37,15 @@ func TestTheSidecarsOfARouterCannotReachTheKeys(t *testing.T) {
 	}
 }
 
+func TestSeparateSidecarsCannotReadTheSecretsOfTarnsNamespace(t *testing.T) {
+	const ownNamespace = "chap: {secretsNamespace: tarn}\n"
+	if _, err := chart(t, newDefaults+listed(innerHost)+ownNamespace); !strings.Contains(fmt.Sprint(err), "another namespace") {
+		t.Errorf("got %v", err)
+	}
+	validChart(t, listed(innerHost)+ownNamespace) // as in version 0.5.0
+	validChart(t, newDefaults+listed(innerHost)+"chap: {secretsNamespace: tarn-chap}")
+}
+
 func TestOnlyTheNewDefaultsChangeAccountsAndParents(t *testing.T) {
 	for values, want := range map[string]string{
 		"": "false false", "defaults: 0.4": "false false", newDefaults: "true true", newDefaults + "controllerConfig: {closeParents: false}": "true false",
