@@ -44,9 +44,30 @@ func TestAReplacedKeyFileLeavesPublishedDisksAlone(t *testing.T) {
 	e.MustPublish(disk)
 
 	restartWithFile(e, otherKey)
-	rig.Must(t, e.Config.ZFS.Inherit(t.Context(), rig.Parent, volume.PropKeyFile))
+	rig.Must(t, e.Unpublish(t.Context(), disk.VolumeID, rig.NodeA))
 	rig.Must(t, e.Reconcile(t.Context()))
 	e.MustPublish(disk)
+}
+
+func TestADiskOnTwoNodesCanLeaveALostKey(t *testing.T) {
+	for property, restart := range map[string]func(*rig.Env, chap.Key){volume.PropKeyFile: restartWithFile, volume.PropMasterKey: restartManaged} {
+		e := rig.New(t)
+		restart(e, e.Config.MasterKey)
+		request, shared := rig.Request("disk", "iscsi"), rig.AsBlock(volume.MultiNodeMultiWriter)
+		request.Capabilities = []volume.Capability{shared}
+		id, nodes := e.MustCreate(request).ID, []string{rig.NodeA, rig.NodeB}
+		for _, node := range nodes {
+			e.MustPublish(publish.Request{VolumeID: id, NodeID: node, Capability: shared})
+		}
+		restart(e, otherKey)
+		rig.WantKind(t, e.Unpublish(t.Context(), id, rig.NodeA), fault.Precondition, "`zfs inherit "+property+" "+rig.Parent+"`")
+
+		rig.Must(t, e.Config.ZFS.Inherit(t.Context(), rig.Parent, property))
+		rig.Must(t, e.Reconcile(t.Context()))
+		for _, node := range nodes {
+			rig.Must(t, e.Unpublish(t.Context(), id, node))
+		}
+	}
 }
 
 func TestAKeyFileCanBeRotatedWhileNoDiskIsPublished(t *testing.T) {

@@ -3,6 +3,7 @@ package publish
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -115,6 +116,19 @@ func (pb *Publisher) checkFingerprint(ctx context.Context, p *pool.Pool, parent 
 		return err
 	}
 	return fault.New(fault.Precondition, "the iSCSI or NVMe volumes of pool %q are in use with another master key: restore that key and restart the controller, or stop the pods that use them", p.Name)
+}
+
+// adviseOnSharedDisk adds the remedy if a refused key has failed an unpublish. That call needs the passwords of
+// the disk's other nodes, so the last pods can stop without ending any publication.
+func (pb *Publisher) adviseOnSharedDisk(p *pool.Pool, err error) error {
+	if _, _, verdict := pb.master.get(p.Name); verdict == nil || !errors.Is(err, verdict) {
+		return err
+	}
+	property := volume.PropKeyFile
+	if pb.cfg.ManagedKey {
+		property = volume.PropMasterKey
+	}
+	return fmt.Errorf("%w; this disk is on several nodes, so once those pods have stopped, also run `zfs inherit %s %s`", err, property, p.Parent)
 }
 
 // recordFingerprint stores the master key's fingerprint on the parent dataset. It updates both properties,

@@ -123,7 +123,7 @@ func (pb *Publisher) unpublish(ctx context.Context, p *pool.Pool, r *record.Volu
 	v := exportOf(p, r)
 	var err error
 	if v.Grants, err = pb.grants(p, r); err != nil {
-		return err
+		return pb.adviseOnSharedDisk(p, err)
 	}
 	if r.Params.Kind() == volume.Disk && r.Dataset.KeyMissing() {
 		// The zvol cannot be opened without its encryption key, so remove the export for all nodes.
