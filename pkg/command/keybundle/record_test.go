@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tarn-csi/tarn/pkg/backup/secrets"
 	"github.com/tarn-csi/tarn/pkg/kms/provider"
 	"github.com/tarn-csi/tarn/pkg/machines"
 	"github.com/tarn-csi/tarn/pkg/machines/authority"
@@ -65,6 +66,18 @@ func TestAHostReportsTheKeysThatItsLastSaveLacks(t *testing.T) {
 	mentions(t, s.open().Save(t.Context(), io.Discard, passphrase), "incomplete")
 	s.write("near.env", near)
 	wantUnsaved(t, w, "")
+}
+
+// A restore of such keys would accept any repository, or refuse the right one.
+func TestAnotherRepositoryOutdatesASave(t *testing.T) {
+	s := newHost(t).withKeys("1")
+	w := s.watcher()
+	for _, digit := range []string{"a", "b"} {
+		check(t, s.open().Save(t.Context(), io.Discard, passphrase))
+		wantUnsaved(t, w, "")
+		check(t, secrets.Seen{StateDir: s.StateDir, Target: "near", Address: "/backups"}.Store(strings.Repeat(digit, 64), ""))
+		wantUnsaved(t, w, "the repository's ID of the backup target near")
+	}
 }
 
 func TestARestoreCountsAsASave(t *testing.T) {

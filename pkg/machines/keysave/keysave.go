@@ -45,6 +45,9 @@ func (k Keys) addHost(name string, h machines.Secrets) {
 	}
 	for _, t := range h.Targets {
 		k.add("the backup target "+t.Name, "target", t.Repository, t.Entries)
+		if t.RepositoryID != "" {
+			k.add("the repository's ID of the backup target "+t.Name, "repository", t.RepositoryID)
+		}
 	}
 	if h.PairKey != nil {
 		k.add("the pair's key of "+name, "pair", h.PairKey)
