@@ -57,9 +57,13 @@ func (s SidecarToken) Write(ctx context.Context) error {
 
 // Run renews the token until ctx ends.
 func (s SidecarToken) Run(ctx context.Context, log logrus.FieldLogger) {
+	renewToken(ctx, s.Write, log)
+}
+
+func renewToken(ctx context.Context, write func(context.Context) error, log logrus.FieldLogger) {
 	var once op.LogOnce
 	for pause := time.Duration(0); retry.Sleep(ctx, pause); {
-		err := s.Write(ctx)
+		err := write(ctx)
 		if pause = tokenRenewal; err != nil {
 			pause = tokenRetry
 		}
