@@ -1,6 +1,7 @@
 package pool_test
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -39,4 +40,20 @@ func TestTheRootOfAZFSPoolStaysOpen(t *testing.T) {
 	if _, isMounted, err := e.Config.Host.MountedAt(t.Context(), zfs.PoolOf(rig.Parent)); !isMounted {
 		t.Fatalf("the parent is not mounted: %v", err)
 	}
+}
+
+// mountedAtRoot has mounted every dataset as the root directory.
+type mountedAtRoot struct{ pool.Host }
+
+func (mountedAtRoot) MountedAt(context.Context, string) (string, bool, error) { return "/", true, nil }
+
+func TestTheRootDirectoryStaysOpen(t *testing.T) {
+	e := rig.New(t)
+	e.Config.Host = mountedAtRoot{e.Config.Host}
+	e.Config.CloseParent = func(dir string) error {
+		t.Errorf("%s is closed", dir)
+		return nil
+	}
+	e.Start()
+	rig.Must(t, e.Reconcile(t.Context()))
 }
