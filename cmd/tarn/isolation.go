@@ -10,8 +10,8 @@ import (
 // because that of a node's pod is not on the host.
 func restoreIsolationCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:    "restore-isolation STATE_DIRECTORY",
-		Short:  "Load the last rules that have isolated the pods of this node",
+		Use:    "restore-isolation PATTERN",
+		Short:  "Load the last rules that have isolated the pods of this node, from the matching state directories",
 		Hidden: true,
 		Args:   cobra.ExactArgs(1),
 		RunE:   func(_ *cobra.Command, args []string) error { return isolate.Restore(args[0]) },

@@ -20,6 +20,9 @@ import (
 func (d *daemon) startIsolation(background context.Context, n *node.Service, pools *following) error {
 	c := d.cfg
 	if c.LocalOnly {
+		if err := isolate.Forget(c.StateDir, c.DriverName); err != nil {
+			d.log.WithError(err).Error("cannot remove the stored rules that isolate pods")
+		}
 		return nil
 	}
 	id, idErr := volume.ParseNodeID(n.ID())

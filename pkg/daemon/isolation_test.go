@@ -1,10 +1,14 @@
 package daemon
 
 import (
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
 )
 
@@ -18,6 +22,19 @@ func TestIsolationCoversEachKnownServer(t *testing.T) {
 	const want = "{[192.0.2.1 192.0.2.2 192.0.2.3 192.0.2.4 192.0.2.8 192.0.2.9 2001:db8::5 nas.example. 198.18.0.0/16 2001:2::/64 2001:db8::6 192.0.2.7] [2049 3260 3261 3263 3262] []}"
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+func TestLocalOnlyEndsTheRulesOfABoot(t *testing.T) {
+	c := config.Default()
+	c.LocalOnly, c.StateDir = true, t.TempDir()
+	file := filepath.Join(c.StateDir, "isolation-"+c.DriverName+".json")
+	d := &daemon{cfg: c, log: quiet.Logger()}
+	if err := errors.Join(os.WriteFile(file, []byte("{}"), 0o600), d.startIsolation(t.Context(), nil, nil)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the next boot finds the earlier rules: %v", err)
 	}
 }
 

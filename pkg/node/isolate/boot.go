@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
@@ -22,6 +23,7 @@ func (c Config) bootFile() string {
 // so the only allowed change is a new optional field.
 type bootRecord struct {
 	Driver       string         `json:"driver"`
+	StateDir     string         `json:"stateDir"`
 	Hosts        []netip.Prefix `json:"hosts"`
 	Allow        []netip.Prefix `json:"allow,omitempty"`
 	Ports        []uint16       `json:"ports"`
@@ -39,7 +41,7 @@ type bootNetwork struct {
 
 func (c Config) saveForBoot(p policy) error {
 	r := bootRecord{
-		Driver: c.Driver, Hosts: p.hosts, Allow: p.allow, Ports: p.ports, AlwaysClosed: p.alwaysClosed,
+		Driver: c.Driver, StateDir: c.StateDir, Hosts: p.hosts, Allow: p.allow, Ports: p.ports, AlwaysClosed: p.alwaysClosed,
 		IsHost: p.isHost, MachineLinks: p.machineLinks, SharedLinks: p.sharedLinks,
 	}
 	for _, n := range p.nodes {
@@ -63,19 +65,39 @@ func (r bootRecord) policy() policy {
 	return p
 }
 
-// Restore writes the last rules of each driver that has this state directory. The rules match interfaces by
-// name, so the interfaces need not exist yet.
-func Restore(stateDir string) error {
-	files, err := atomicfile.ListRecords(stateDir, bootPrefix)
-	for _, file := range files {
-		var r bootRecord
-		found, failure := atomicfile.ReadRecord(file, &r)
-		if found {
-			failure = writeTable(tableName(r.Driver), r.policy().chains())
-		}
-		if failure != nil {
-			err = errors.Join(err, fmt.Errorf("cannot restore the rules in %s: %w", file, failure))
+// Forget keeps the next boot from restoring a driver's rules. The kernel's rules stay until then.
+func Forget(stateDir, driver string) error {
+	return atomicfile.Remove(Config{Driver: driver, StateDir: stateDir}.bootFile())
+}
+
+// Restore writes the last rules of each driver whose state directory matches a pattern of filepath.Match. The
+// rules match interfaces by name, so the interfaces need not exist yet.
+func Restore(stateDirs string) error {
+	records, err := readBootRecords(stateDirs)
+	for _, r := range records {
+		if failure := writeTable(tableName(r.Driver), r.policy().chains()); failure != nil {
+			err = errors.Join(err, fmt.Errorf("cannot restore the rules of %s: %w", r.Driver, failure))
 		}
 	}
 	return err
+}
+
+// readBootRecords omits the copies of state directories, because no daemon would ever remove their records.
+func readBootRecords(stateDirs string) (list []bootRecord, _ error) {
+	files, err := filepath.Glob(Config{Driver: "*", StateDir: stateDirs}.bootFile())
+	for _, file := range files {
+		var r bootRecord
+		if _, failure := atomicfile.ReadRecord(file, &r); failure != nil {
+			err = errors.Join(err, fmt.Errorf("cannot read %s: %w", file, failure))
+		} else if isSameFile(filepath.Dir(file), r.StateDir) {
+			list = append(list, r)
+		}
+	}
+	return list, err
+}
+
+func isSameFile(a, b string) bool {
+	first, firstErr := os.Stat(a)
+	second, secondErr := os.Stat(b)
+	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
 }

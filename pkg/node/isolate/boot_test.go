@@ -1,7 +1,9 @@
 package isolate
 
 import (
+	"errors"
 	"net/netip"
+	"os"
 	"reflect"
 	"testing"
 
@@ -26,5 +28,21 @@ func TestTheRecordForABootHasTheWholePolicy(t *testing.T) {
 	var r bootRecord
 	if _, err := atomicfile.ReadRecord(cfg.bootFile(), &r); err != nil || r.Driver != "tarn" || !reflect.DeepEqual(r.policy(), want) {
 		t.Errorf("got %+v, %v", r, err)
+	}
+}
+
+func TestABootFindsEachReleaseButNoCopy(t *testing.T) {
+	dir := t.TempDir() + "/tarn"
+	for driver, stateDir := range map[string]string{"first": dir, "second": dir + "-nfs"} {
+		if err := (Config{Driver: driver, StateDir: stateDir}).saveForBoot(policy{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := errors.Join(os.CopyFS(dir+".old", os.DirFS(dir)), os.WriteFile(dir+".tar", nil, 0o600), os.WriteFile(dir+"/isolation-damaged.json", nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	list, err := readBootRecords(dir + "*")
+	if len(list) != 2 || list[0].Driver != "first" || list[1].Driver != "second" || !atomicfile.IsDamaged(err) {
+		t.Errorf("got %+v, %v", list, err)
 	}
 }
