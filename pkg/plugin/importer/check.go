@@ -113,8 +113,8 @@ func (j *job) strangerError() error {
 // explainUseBy returns the obstacle that a pod is. Its advice must not delete the claim, because the old drivers have no trash.
 func (j *job) explainUseBy(ctx context.Context, pod kubectl.Pod) error {
 	advice, err := workloads.Find(ctx, j.Kube, []kubectl.Claim{*j.claim})
-	if len(advice.DeletesClaims) > 0 {
-		return fmt.Errorf("pod %s uses it, and scaling %s down would delete the claim: set its whenScaled to Retain, and only then stop it", pod.Name, advice.DeletesClaims[0])
+	if len(advice.MayDeleteClaims) > 0 {
+		return fmt.Errorf("pod %s uses it, and scaling %s down can delete the claim: set its whenScaled to Retain, and only then stop it", pod.Name, advice.MayDeleteClaims[0])
 	}
 	return errors.Join(fmt.Errorf("pod %s uses it: stop the workload, so that the pod is deleted", pod.Name), err)
 }

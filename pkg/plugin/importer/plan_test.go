@@ -146,3 +146,13 @@ func TestAdviceToStopAPodNeverDeletesItsClaim(t *testing.T) {
 		})
 	}
 }
+
+func TestAdviceDistrustsAnUnreadableStatefulSet(t *testing.T) {
+	inWorld(t, "unreadable", func(w *world) {
+		w.put("pods/db-0", "{metadata: {ownerReferences: [{apiVersion: apps/v1, kind: StatefulSet, name: hidden, controller: true}]}, "+
+			"spec: {volumes: [{persistentVolumeClaim: {claimName: data}}]}}")
+		if out := w.run(Import, dryRun); !strings.Contains(out, "set its whenScaled to Retain") {
+			w.t.Error(out)
+		}
+	})
+}

@@ -12,8 +12,8 @@ import (
 type Advice struct {
 	// Notes names each workload and its manager, and the steps for which there is no command.
 	Notes []string
-	// DeletesClaims names the StatefulSets that delete their claims when they are scaled down.
-	DeletesClaims []string
+	// MayDeleteClaims names the StatefulSets that delete their claims when they are scaled down, and the unreadable ones.
+	MayDeleteClaims []string
 	// The commands of pause run before those of stop, and those of resume after those of start.
 	pause, stop, start, resume []step
 }
@@ -57,8 +57,8 @@ func script(steps []step, flags []string) (lines []string) {
 }
 
 func (a *Advice) add(c chain, ownsClaim bool) {
-	if i := slices.IndexFunc(c, deletesWhenScaled); i >= 0 {
-		a.DeletesClaims = append(a.DeletesClaims, c[i].String())
+	if i := slices.IndexFunc(c, mayDeleteWhenScaled); i >= 0 {
+		a.MayDeleteClaims = append(a.MayDeleteClaims, c[i].String())
 	}
 	top := c.top()
 	m := managerOf(top.Meta)
@@ -88,6 +88,11 @@ func (a *Advice) add(c chain, ownsClaim bool) {
 }
 
 func deletesWhenScaled(o object) bool { return o.Spec.Retention.WhenScaled == "Delete" }
+
+func mayDeleteWhenScaled(o object) bool {
+	isUnread := o.APIVersion == "" // see chainOf
+	return deletesWhenScaled(o) || isUnread && o.Kind == "StatefulSet"
+}
 
 // commandsFor returns nothing for a kind that it does not know. It never scales the workload of an operator.
 func commandsFor(c chain) (stop, start []step) {
