@@ -14,10 +14,12 @@ var (
 	// checksItsInput matches the commands that fail on an empty or cut input, so that a pipe into them hides no failure.
 	checksItsInput = regexp.MustCompile(`tarn (join|keys restore|kms rotate-secret)|^zfs receive|^kubectl .*(create|replace) -f -`)
 	// destroys matches the commands that can destroy data or keys, or the evidence that an earlier command has failed.
-	destroys = regexp.MustCompile(`^(rm|mv) |^zfs destroy|^zpool destroy|^drbdadm primary --force|^kubectl .*delete (pvc|pv|secret|job|namespace) `)
+	destroys = regexp.MustCompile(`^(rm|mv|e2fsck) |^zfs destroy|^zpool destroy|^drbdadm primary --force|^kubectl .*delete (pvc|pv|secret|job|namespace) `)
+	// interrupts matches the commands that take a host or a pool out of service.
+	interrupts = regexp.MustCompile(`^(ssh \S+ )?reboot|^crm_standby --update on|^tarn pool drain`)
 )
 
-// hiddenFailures returns the lines of a block that would hide a failure, or destroy something after it.
+// hiddenFailures returns the lines of a block that would hide a failure, or do harm after it.
 func hiddenFailures(b markdown.Block) (lines []string) {
 	hasPipefail, isChained := false, true
 	for _, entry := range b.Entries() {
@@ -32,7 +34,7 @@ func hiddenFailures(b markdown.Block) (lines []string) {
 				lines = append(lines, line)
 			}
 		}
-		if destroys.MatchString(line) && !isChained {
+		if (destroys.MatchString(line) || interrupts.MatchString(line)) && !isChained {
 			lines = append(lines, line)
 		}
 		isChained = isChained && strings.HasSuffix(line, "&&")
@@ -60,6 +62,7 @@ func TestHiddenFailuresAreFound(t *testing.T) {
 		"set -o pipefail\nzfs list | xargs zfs set sync=always":              0,
 		"zfs send tank@a | zfs receive copy":                                 0,
 		"jq '.[] | .id' list":                                                0,
+		"apt full-upgrade\nreboot":                                           1,
 		"cp a b\nrm a":                                                       1,
 		"cp a b\nls b &&\n  rm a":                                            1,
 		"cp a b &&\n  rm a":                                                  0,

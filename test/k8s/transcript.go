@@ -53,7 +53,7 @@ func (c *cluster) follow(path, title string) act {
 		}
 		count := 0
 		for _, block := range markdown.Parse(string(page)).Section(markdown.Anchor(title)) {
-			block.Text = standIns.Replace(block.Text)
+			block.Text = standIns.Replace(markdown.Unchain(block.Text))
 			if block.Language != "console" {
 				if err := c.saveNamed(block); err != nil {
 					return "", err
