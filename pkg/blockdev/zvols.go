@@ -29,6 +29,10 @@ func (z Zvols) Users(dataset string) ([]string, error) {
 
 // ReleaseDevice is like that of Host. It does nothing for a dataset without a device.
 func (z Zvols) ReleaseDevice(ctx context.Context, dataset string) error {
+	// A drain releases every disk, and opening an unused zvol is slow. The pattern skips the zvols, which can be many.
+	if stacked, err := filepath.Glob(filepath.Join(z.host.Sys, "block/[^z]*/slaves/zd*")); len(stacked) == 0 {
+		return err
+	}
 	d, err := zvoldev.OpenAmong(ctx, dataset, func(device string) (bool, error) {
 		holders, err := z.host.holders(filepath.Base(device))
 		return len(holders) > 0, err
