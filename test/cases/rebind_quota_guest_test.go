@@ -17,16 +17,15 @@ import (
 )
 
 // exceedQuota gives the parent a quota, and writes past it. ZFS accepts the write that crosses a quota.
-func (h *rebindHost) exceedQuota() (quotaBytes int64) {
+func (h *rebindHost) exceedQuota() {
 	pool := filepath.Dir(h.parent)
 	realhost.Sh(h.t, "zpool", "sync", pool)
-	quotaBytes = bytesOf(h.t, "used", h.parent) + 64<<10
+	quotaBytes := bytesOf(h.t, "used", h.parent) + 64<<10
 	realhost.Sh(h.t, "zfs", "set", "quota="+strconv.FormatInt(quotaBytes, 10), h.parent)
 	step(h.t, os.WriteFile(filepath.Join(h.root, "csi", rand.Text()), make([]byte, 128<<10), 0o600))
 	if realhost.Sh(h.t, "zpool", "sync", pool); bytesOf(h.t, "used", h.parent) <= quotaBytes {
 		h.t.Fatal("the parent is within its quota")
 	}
-	return quotaBytes
 }
 
 func TestPoolOverItsQuotaKeepsAVolumeWithRebind(t *testing.T) {
@@ -41,10 +40,12 @@ func TestPoolOverItsQuotaKeepsAVolumeWithRebind(t *testing.T) {
 		wantCode(t, "the deletion", share.tryRemove(), "--rebind=false", codes.ResourceExhausted)
 	}
 
-	quota := h.exceedQuota()
+	t.Log("ZFS would rename the volume, but the pool would evict it.")
+	realhost.Sh(t, "zpool", "sync", filepath.Dir(h.parent))
+	setQuota(strconv.FormatInt(bytesOf(t, "used", h.parent)+mib/2, 10))
 	wantRefusal()
-	t.Log("ZFS would now rename the volume, but the pool would evict it.")
-	setQuota(strconv.FormatInt(quota+mib/2, 10))
+	t.Log("ZFS would refuse the rename.")
+	h.exceedQuota()
 	wantRefusal()
 	setQuota("none")
 	share.remove()

@@ -64,7 +64,7 @@ func TestARebindCostsTheSameInAnyPool(t *testing.T) {
 			w.require(guid() == first, "the claim has another dataset")
 			costs, w.teams = append(costs, fmt.Sprint(steps, " steps with ", verbs)), nil
 			slices.Sort(verbs)
-			w.require(fmt.Sprint(slices.Compact(verbs)) == "[get inherit rename set snapshot]", "a command may list or copy: %s", costs)
+			w.require(fmt.Sprint(slices.Compact(verbs)) == "[get inherit peekavailable rename set snapshot]", "a command may list or copy: %s", costs)
 		})
 	}
 	if costs[0] != costs[1] {

@@ -72,23 +72,26 @@ func (g *Guard) CheckKeep(ctx context.Context, p *pool.Pool, isGuarded bool) err
 	return err
 }
 
-// WithRoomToKeep is like WithRoom for a call that moves a guarded volume to the trash. Once ZFS has refused that, the
-// call runs only if the pool has its floor, because the volume would otherwise be evicted right after its rename.
-// wasRefused carries that over from an earlier attempt.
-func (g *Guard) WithRoomToKeep(ctx context.Context, p *pool.Pool, wasRefused bool, move func() error) error {
+// WithRoomToKeep is like WithRoom for a call that releases the reservation of a guarded volume, and moves its dataset to
+// the trash. The call runs only if the pool then has its floor, because the volume would otherwise be evicted at once.
+func (g *Guard) WithRoomToKeep(ctx context.Context, p *pool.Pool, dataset string, move func() error) error {
 	var s Space
 	return g.WithRoom(ctx, func() (err error) {
-		if !wasRefused {
-			if err = move(); !lacksSpace(err) {
-				return err
-			}
-			wasRefused = true
+		if g.HasHeadroom(ctx, p) {
+			return move()
 		}
 		if s, err = g.Measure(ctx, p); err != nil {
 			return err
 		}
-		if s.BelowFloor() > 0 {
-			return fault.New(fault.Exhausted, "pool %s is %w: free up %s or more, or raise its quota", p.Name, zfs.ErrNoSpace, rounded(s.BelowFloor()+metadataBytes))
+		if s.BelowFloor() == 0 {
+			return move()
+		}
+		own, err := g.spaceOf(ctx, dataset)
+		if err != nil {
+			return pool.WrapError(err, "read the space of %s", dataset)
+		}
+		if missing := s.BelowFloor() - own.UsedByRefreservationBytes; missing > 0 {
+			return fault.New(fault.Exhausted, "pool %s is %w: free up %s or more, or raise its quota", p.Name, zfs.ErrNoSpace, rounded(missing+metadataBytes))
 		}
 		return move()
 	}, func(context.Context) (Needs, error) {

@@ -68,3 +68,39 @@ func TestFullPoolDeletesAVolumeThatWasGivenUp(t *testing.T) {
 	e.DeleteAll("v")
 	e.WantDatasets("live")
 }
+
+// belowFloor returns a pool of 1000Mi with 5Mi free, in which ZFS still renames volumes. Its volume v has rebind and
+// 100Mi of data. It is thick if thickBytes is not zero.
+func belowFloor(t *testing.T, thickBytes int64) *rig.Env {
+	e := rig.New(t)
+	limitParent(e, 1000*rig.MiB)
+	req := rig.With(rig.Request("v", volume.NFS), "rebind", "true")
+	if thickBytes > 0 {
+		req = rig.Sized(rig.With(req, "thin", "false"), thickBytes, 0)
+	}
+	e.Fill(req, 100*rig.MiB)
+	e.MustCreate(rig.Sized(rig.Request("live", volume.NFS), 2*rig.GiB, 0))
+	parent, err := e.Pool.Get(t.Context(), rig.Parent)
+	rig.Must(t, err)
+	rig.Must(t, e.Pool.Write(rig.Parent+"/live", parent.Bytes("available")-5*rig.MiB))
+	return e
+}
+
+func TestNearlyFullPoolRefusesToDeleteAVolumeThatItWouldEvict(t *testing.T) {
+	for _, thickBytes := range []int64{0, 102 * rig.MiB} {
+		e := belowFloor(t, thickBytes)
+		rig.WantKind(t, e.Delete(t.Context(), "tank/v"), fault.Exhausted, "--rebind=false")
+		e.WantTrash()
+		d, err := e.Pool.Get(t.Context(), rig.Parent+"/v")
+		rig.Must(t, err)
+		if _, isMarked := d.Own(volume.PropDeleted); isMarked || d.Bytes("refreservation") != thickBytes {
+			t.Errorf("the refusal has marked the volume, or changed its reservation to %d", d.Bytes("refreservation"))
+		}
+	}
+}
+
+func TestReleasedReservationMakesRoomForItsVolume(t *testing.T) {
+	e := belowFloor(t, 120*rig.MiB)
+	e.DeleteAll("v")
+	e.WantTrash("v")
+}

@@ -73,9 +73,8 @@ func (b *Bin) Put(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	return nil
 }
 
-// putGuarded recognizes an earlier attempt by the mark that precedes the rename.
 func (b *Bin) putGuarded(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-	err := b.guard.WithRoomToKeep(ctx, p, r.Trash != nil, func() error { return b.moveToTrash(ctx, p, r) })
+	err := b.guard.WithRoomToKeep(ctx, p, r.Dataset.Name, func() error { return b.moveToTrash(ctx, p, r) })
 	if errors.Is(err, zfs.ErrNoSpace) {
 		return fault.New(fault.Exhausted, "cannot keep volume %s in the trash for its next claim: %w; to give its data up instead, run `tarn protect %[1]s --rebind=false`", r.ID, err)
 	}
