@@ -3,11 +3,13 @@ package adopt
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -63,10 +65,24 @@ func (a *adoption) checkLocation(ctx context.Context) error {
 	return nil
 }
 
+// reserveAgain calls pool.Set.ReserveAgain, unless the reservation would take the pool below its floor.
+func (a *adoption) reserveAgain(ctx context.Context, r *record.Volume) (warning string, err error) {
+	missing := r.MissingReservation(class.SizeSettings(r.Params, r.SizeBytes))
+	if isUnreserved := len(missing) > 0 && r.Dataset.Bytes("refreservation") < r.SizeBytes; isUnreserved {
+		switch err := a.ad.guard.CheckReservation(ctx, a.p, r.Params, r.SizeBytes); {
+		case errors.Is(err, zfs.ErrNoSpace):
+			return fmt.Sprintf("the pool has no room for the reservation of volume %s: %s", r.ID, pool.ReserveRemedy(missing[0], r.Dataset.Name)), nil
+		case err != nil:
+			return "", err
+		}
+	}
+	return a.ad.pools.ReserveAgain(ctx, r, r.Dataset.Name)
+}
+
 // tidyReplica gives a new volume the state that `zfs receive` does not preserve. The volume works
 // without these steps, so their failures are only warnings.
 func (a *adoption) tidyReplica(ctx context.Context, r *record.Volume) {
-	warning, err := a.ad.pools.ReserveAgain(ctx, r, r.Dataset.Name)
+	warning, err := a.reserveAgain(ctx, r)
 	if warning != "" {
 		a.warn("%s", warning)
 	}

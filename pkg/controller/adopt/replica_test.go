@@ -114,6 +114,20 @@ func TestAdoptedZvolKeepsItsUse(t *testing.T) {
 	}
 }
 
+func TestReservationOfAReplicaEvictsNoVolumeWithRebind(t *testing.T) {
+	e, _ := newBackupEnv(t)
+	e.MustCreate(rig.Sized(rig.With(rig.Request("v", volume.NFS), "thin", "false"), 895*rig.MiB, 0))
+	rig.Must(t, errors.Join(e.Pool.Put(rig.Parent+"/v", "refreservation", "none"), e.Pool.Replicate(rig.Parent+"/v", backups+"/v", "")))
+	e.DeleteAll("v")
+	rig.Must(t, e.Pool.Put(rig.Parent, "quota", fmt.Sprint(1000*rig.MiB)))
+	e.Fill(rig.With(rig.Request("guarded", volume.NFS), "rebind", "true"), 100*rig.MiB)
+	e.DeleteAll("guarded")
+	if _, warnings := mustAdopt(e, backups+"/v", ""); !strings.Contains(warnings, "no room for the reservation") {
+		t.Errorf("got the warnings %q", warnings)
+	}
+	e.WantTrash("guarded")
+}
+
 func TestAdoptTheReplicaOfATombstone(t *testing.T) {
 	e, _ := newBackupEnv(t)
 	e.PutInTrash("v", 1)

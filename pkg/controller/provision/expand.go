@@ -91,7 +91,7 @@ func (pr *Provisioner) expandWithRoom(ctx context.Context, r *record.Volume, par
 		if err != nil {
 			return nil, err
 		}
-		reserved, err := reservedBytes(ctx, pr.cfg.Host, p, r.Params, wanted)
+		reserved, err := room.ReservedBytes(ctx, pr.cfg.Host, p, r.Params, wanted)
 		return room.Needs{p: max(0, additionalSpace(r.Dataset, reserved))}, err
 	}
 	err = pr.guard.WithRoom(ctx, func() (err error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
@@ -38,7 +39,7 @@ func (r FillRequest) ID() volume.ID {
 // ReservedBytes returns the space that the volume takes before it has any data.
 func (pr *Provisioner) ReservedBytes(ctx context.Context, p *pool.Pool, req FillRequest) (int64, error) {
 	return op.Get(ctx, pr.pools.Read("restore", p.Name), func(ctx context.Context) (int64, error) {
-		return reservedBytes(ctx, pr.cfg.Host, p, req.Params, req.SizeBytes)
+		return room.ReservedBytes(ctx, pr.cfg.Host, p, req.Params, req.SizeBytes)
 	})
 }
 

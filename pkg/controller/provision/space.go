@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
@@ -30,7 +29,7 @@ func (d demand) copiedBytes() int64 {
 // needs returns the most space that the creation takes from each pool at any moment.
 func (c creation) needs(ctx context.Context) (room.Needs, error) {
 	d, p := c.attempt.demand, c.pools.Find(c.id.Pool)
-	reserved, err := reservedBytes(ctx, c.cfg.Host, p, d.params, d.bytes)
+	reserved, err := room.ReservedBytes(ctx, c.cfg.Host, p, d.params, d.bytes)
 	needs := room.Needs{p: reserved}
 	if d.source == nil {
 		return needs, err
@@ -43,19 +42,6 @@ func (c creation) needs(ctx context.Context) (room.Needs, error) {
 		needs[c.pools.Find(d.source.pool)] += d.source.snapshotBytes
 	}
 	return needs, err
-}
-
-// reservedBytes returns the reservation of a volume with the given size in pool p.
-func reservedBytes(ctx context.Context, host pool.Host, p *pool.Pool, params class.Params, bytes int64) (int64, error) {
-	if params.Thin || params.Kind() != volume.Disk {
-		return params.Reservation(bytes), nil
-	}
-	spec := zfs.Spec{
-		Name: p.Dataset(".dry-run"), VolumeBytes: bytes,
-		Properties: []zfs.Setting{{Name: "volblocksize", Value: strconv.FormatInt(params.BlockBytes(), 10)}},
-	}
-	reserved, err := host.ZvolReservation(ctx, spec)
-	return reserved, pool.WrapError(err, "compute the reservation of a zvol in pool %q", p.Name)
 }
 
 // runWithRoom calls run, and evicts deleted volumes if the new volume needs their space.

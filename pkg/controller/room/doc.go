@@ -6,6 +6,7 @@
 //     a dry run, and adds up several jobs in a [Plan].
 //   - [Guard.AdmitSnapshots] returns the [Permit] for Tarn's own snapshots. [Guard.WatchSnapshot] limits a temporary one.
 //   - [Guard.CheckKeep] and [Guard.WithRoomToKeep] cover a volume that is about to enter the trash.
+//   - [Guard.CheckReservation] covers an adopted replica of a thick volume.
 //
 // A rule in test/layout rejects code that takes space in any other way. The [Trash] gives space back first, and
 // [Guard.Pressure] reports what is still missing.
