@@ -41,6 +41,9 @@ func (p *Pool) CheckSpace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	pressure, err := p.Served.Pressure(ctx)
+	if pressure.IsLow {
+		p.releasePins()
+	}
 	// A full pool could not create the bookmarks, so they come early if no round will free the space.
 	isAtRisk := pressure.IsCritical() || pressure.IsLow && !p.expectsRound()
 	if err != nil || !isAtRisk || !p.pace.IsDue(pressure) {
@@ -58,6 +61,15 @@ func (p *Pool) CheckSpace(ctx context.Context) error {
 		_, err = shed.Mark(ctx, p.cfg.ZFS, tree.Volumes()) // shed.Replace retries each refused bookmark
 	}
 	return err
+}
+
+// releasePins lets the scheduled snapshots expire that a failed round has kept for its streams. They share the data of the
+// rounds' snapshots, so shedding would free nothing. A running round keeps its pins.
+func (p *Pool) releasePins() {
+	if p.sending.TryAcquire(1) {
+		defer p.sending.Release(1)
+		p.Served.PinSnapshots(nil)
+	}
 }
 
 func (p *Pool) expectsRound() bool { return p.Status().Host != "" && !p.isStandbyDown.Load() }
@@ -115,10 +127,10 @@ func (p *Pool) showShed(l local) {
 		p.setConcerns(ofSpace)
 		return
 	}
-	remedy := "sync"
+	remedy := fmt.Sprintf("run `tarn pool sync %s`", p.Name)
 	if !p.standbyOf(l.role).IsValid() {
-		remedy = "forget"
+		remedy = fmt.Sprintf("migrate the pool, or run `tarn pool forget %s` if it stays here", p.Name)
 	}
-	p.setConcerns(ofSpace, fmt.Sprintf("pool %s was nearly full at %s, and gave up snapshots that it shared with its other copy, so after a promotion the way back to this host is a full copy: free up space, and run `tarn pool %s %[1]s`",
+	p.setConcerns(ofSpace, fmt.Sprintf("pool %s was nearly full at %s, and gave up snapshots that it shared with its other copy, so after a promotion the way back to this host is a full copy: free up space, and %s",
 		p.Name, l.role.Shed.Format(time.RFC3339), remedy))
 }

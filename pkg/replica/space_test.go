@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -266,6 +267,38 @@ func TestSheddingInterruptsARound(t *testing.T) {
 	a.onSend = nil
 	a.sync()
 	a.wantStreams(0, 1, 0)
+}
+
+func TestNearlyFullPoolLetsTheSnapshotsOfAFailedRoundExpire(t *testing.T) {
+	a, _ := newFakeHosts(t)
+	a.create("share")
+	a.outgrow("share")
+	a.snapshot(hourly("share", 1))
+	a.onSend = func(context.Context) {
+		if err := a.checkSpace(low); err != nil || len(a.pinned) == 0 {
+			t.Errorf("a running round has lost its pins: %v", err)
+		}
+	}
+	a.failRound(cutShort)
+	if a.must(a.checkSpace(room.Pressure{})); len(a.pinned) == 0 {
+		t.Error("a pool with its headroom has released the pins")
+	}
+	if a.must(a.checkSpace(low)); len(a.pinned) > 0 {
+		t.Errorf("%q never expire", a.pinned)
+	}
+}
+
+func TestPoolWithoutAStandbyCanStillMigrateFromItsBookmarks(t *testing.T) {
+	a, _ := newFakeHosts(t)
+	a.create("share")
+	a.outgrow("share")
+	a.configure = func(c *replica.Config) { c.Pools[0].Standby = netip.AddrPort{} }
+	a.start()
+	a.must(errors.Join(a.pool.Check(t.Context()), a.checkSpace(critical)))
+	a.wantConcern("migrate the pool, or run `tarn pool forget tank` if it stays here")
+	a.must(a.migrate(t.Context(), time.Hour))
+	a.wantStreams(0, 1, 0)
+	a.wantConcern()
 }
 
 func TestMigrationAndStandbyKeepTheirSnapshots(t *testing.T) {
