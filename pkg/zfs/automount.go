@@ -25,11 +25,20 @@ func despiteAutomounts(ctx context.Context, matches func(mount.Info) bool, call 
 	if !errors.Is(busy, ErrBusy) {
 		return busy
 	}
+	if hasUnmounted, err := unmountAutomounts(ctx, matches); err != nil {
+		return errors.Join(busy, err)
+	} else if !hasUnmounted {
+		return busy
+	}
+	return call()
+}
+
+// unmountAutomounts skips the mounts that are in use.
+func unmountAutomounts(ctx context.Context, matches func(mount.Info) bool) (hasUnmounted bool, _ error) {
 	table, err := mount.Table()
 	if err != nil {
-		return errors.Join(busy, err)
+		return false, err
 	}
-	hasUnmounted := false
 	for _, m := range table {
 		if !isAutomount(m) || !matches(m) {
 			continue
@@ -37,14 +46,11 @@ func despiteAutomounts(ctx context.Context, matches func(mount.Info) bool, call 
 		err := unmount(ctx, m.Target)
 		isGone := errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) // it was the copy of another mount
 		if err != nil && !isGone && !errors.Is(err, ErrBusy) {
-			return errors.Join(busy, err)
+			return false, err
 		}
 		hasUnmounted = hasUnmounted || err == nil
 	}
-	if !hasUnmounted {
-		return busy
-	}
-	return call()
+	return hasUnmounted, nil
 }
 
 // isAutomount is false for a snapshot that an administrator or a backup has mounted elsewhere.

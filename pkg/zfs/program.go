@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -44,7 +45,22 @@ func (c *Client) SnapshotEach(ctx context.Context, snapshots []string) (map[stri
 
 // DestroyEach destroys snapshots of any datasets of one pool, and returns the failures by name.
 func (c *Client) DestroyEach(ctx context.Context, snapshots []string) (map[string]error, error) {
-	return c.forEach(ctx, "destroy", snapshots)
+	failures, err := c.forEach(ctx, "destroy", snapshots)
+	busy := slices.DeleteFunc(slices.Clone(snapshots), func(name string) bool { return !errors.Is(failures[name], ErrBusy) })
+	if len(busy) == 0 {
+		return failures, err
+	}
+	// A channel program unmounts no snapshot below .zfs, and ZFS never ends some of those mounts.
+	if hasUnmounted, err := unmountAutomounts(ctx, ofSnapshots(busy...)); !hasUnmounted {
+		return failures, err
+	}
+	remaining, err := c.forEach(ctx, "destroy", busy)
+	if err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(failures, func(_ string, failure error) bool { return errors.Is(failure, ErrBusy) })
+	maps.Copy(failures, remaining)
+	return failures, nil
 }
 
 // BookmarkEach gives snapshots of one pool a bookmark with their own short name, and returns the failures by snapshot.

@@ -3,10 +3,14 @@
 package e2e
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
+	"github.com/sirupsen/logrus"
 
+	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
@@ -31,8 +35,10 @@ func TestLocalLookIntoSnapshotsPreventsNoDeletion(t *testing.T) {
 		_, err := controllerV1().DeleteSnapshot(deadline(t), &csi.DeleteSnapshotRequest{SnapshotId: id})
 		return err
 	}
+	round := v.datasetName() + "@round"
+	realhost.Sh(t, "zfs", "snapshot", round)
 	pod, dir := v.startPod(), v.info["share"]+"/.zfs/snapshot/"
-	for _, name := range []string{"first", "second"} {
+	for _, name := range []string{"first", "second", "round"} {
 		if pod.succeeds("test -e /srv/.zfs/snapshot/" + name + "/data") {
 			t.Error("the pod can read a snapshot, contrary to the manual")
 		}
@@ -41,6 +47,12 @@ func TestLocalLookIntoSnapshotsPreventsNoDeletion(t *testing.T) {
 	pod.stop()
 
 	administrator := startOnHost(t, "chdir shift or die; ready; sleep", dir+"first")
+	// Replication and backups destroy their snapshots in a channel program.
+	client := must[*zfs.Client](t, "create a client")(zfs.New(run.New(logrus.New()), rpcTimeout))
+	used := v.datasetName() + "@first"
+	if failures, err := client.DestroyEach(deadline(t), []string{round, used}); err != nil || len(failures) != 1 || !errors.Is(failures[used], zfs.ErrBusy) {
+		t.Errorf("only the snapshot in use must remain: %v, %v", failures, err)
+	}
 	wantFailure(t, remove(ids[0]), "in use")
 	administrator.stop()
 	if err := remove(ids[0]); err != nil {

@@ -56,7 +56,7 @@ type Attributes interface {
 type Snapshots interface {
 	Snapshot(ctx context.Context, s zfs.SnapshotSpec) error
 	Snapshots(ctx context.Context, parent string) ([]zfs.Dataset, error)
-	// SnapshotEach and DestroyEach run at most one command, and return the failures by name.
+	// SnapshotEach and DestroyEach normally run one command, and return the failures by name.
 	SnapshotEach(ctx context.Context, snapshots []string) (map[string]error, error)
 	DestroyEach(ctx context.Context, snapshots []string) (map[string]error, error)
 	// Timeline lists a parent, its children and their snapshots with zfs.TimelineProperties, oldest first.

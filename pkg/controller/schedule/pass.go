@@ -77,7 +77,7 @@ func (ps pass) expire(ctx context.Context, volumes []*series) {
 	for _, name := range names {
 		failure := err
 		if refusals[name] != nil {
-			// A channel program can neither wait for clones and holds, nor unmount a snapshot below .zfs.
+			// A channel program cannot wait for clones and holds.
 			failure = ps.ZFS.DestroyDeferred(ctx, name)
 		}
 		if errors.Is(failure, zfs.ErrBusy) {
