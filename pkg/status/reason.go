@@ -151,7 +151,7 @@ var reasons = map[Reason]struct {
 	DataAtRisk:      {Warning, ""},
 
 	LocalVolumeNearlyFull: {Warning, "expand its claim, or free up space"},
-	LocalWritesUnsaved:    {Critical, "expand its claim or free up space at once, check its data, and run `zfs inherit tarn:unsaved-writes` on its dataset"},
+	LocalWritesUnsaved:    {Critical, "free up space at once, or expand its claim beyond the size in `tarn volumes`; then check its data, and run `zfs inherit tarn:unsaved-writes` on its dataset"},
 	BlockCloningUnsafe:    {Warning, ""},
 
 	ReplicationFailed:     {Warning, "see `tarn pool status` on both hosts"},

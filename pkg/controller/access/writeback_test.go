@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -133,4 +134,30 @@ func TestInterruptedRaiseIsNotRepeated(t *testing.T) {
 			h.wantWrites(false, 164*mib, 165*mib)
 		}
 	}
+}
+
+func TestRelockWaitsForUnsavedWrites(t *testing.T) {
+	h := newHost(t, rig.WithKMS(t))
+	v := h.MustCreate(rig.Sized(rig.Encrypted("near", "nfs", "localAccess", "true", "relock", "onUnpublish"), 100*mib, 0))
+	h.fill(v, 80*mib)
+	h.unpublish()
+	h.wantWrites(false, 164*mib, 165*mib)
+	h.WantKeyLoaded("near", true)
+
+	rig.Must(t, h.Pool.Inherit(t.Context(), dataset, "tarn:unsaved-writes"))
+	h.state()
+	h.WantKeyLoaded("near", false)
+}
+
+// A raise does not enlarge the reservation, so it looks like an interrupted expansion.
+func TestRefusedExpansionKeepsTheRaiseOfAThickVolume(t *testing.T) {
+	h := newHost(t)
+	v := h.MustCreate(rig.Sized(rig.With(rig.With(rig.Request("near", "nfs"), "localAccess", "true"), "thin", "false"), 100*mib, 0))
+	h.fill(v, 8*mib)
+	h.unpublish()
+	// With this property, only ZFS can tell whether the expansion fits.
+	rig.Must(t, h.Pool.Set(t.Context(), dataset, zfs.Setting{Name: "reservation", Value: "1048576"}))
+	_, _, err := h.Provisioner().Expand(t.Context(), rig.Larger(v.ID, 1<<50, 0))
+	rig.WantKind(t, err, fault.Range)
+	h.wantWrites(true, 164*mib, 165*mib)
 }

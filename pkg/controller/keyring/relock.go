@@ -39,6 +39,8 @@ func (kr *Keyring) Relock(ctx context.Context, r *record.Volume) (bool, error) {
 		case states[other.Dataset.Name].Root != key.Root:
 		case other.WantsKey():
 			return false, nil
+		case other.UnsavedWrites() != "":
+			return false, fmt.Errorf("the key stays loaded, because an unmount would lose the unsaved writes of volume %s", other.ID)
 		case other.Params.Kind() == volume.Filesystem:
 			filesystems = append(filesystems, other)
 		}

@@ -45,7 +45,8 @@ func (r *Volume) MissingReservation(list []zfs.Setting) []zfs.Setting {
 // before the quota, because the reservation must never exceed the quota.
 //
 // An interrupted call may have raised the quota of a thick filesystem but not its
-// reservation. In that case, the quota is reset to the size of the reservation.
+// reservation. In that case, the quota is reset to the size of the reservation. The quota
+// of a [QuotaRaise] stays, because the data needs it.
 func (r *Volume) SizeBefore() []zfs.Setting {
 	reserved, size := r.Dataset.Bytes("refreservation"), r.SizeBytes
 	before := []zfs.Setting{}
@@ -55,7 +56,7 @@ func (r *Volume) SizeBefore() []zfs.Setting {
 	if r.Dataset.Type() == zfs.Volume {
 		return append(before, zfs.Setting{Name: "volsize", Value: strconv.FormatInt(size, 10)})
 	}
-	if !r.Params.Thin && reserved > 0 {
+	if !r.Params.Thin && reserved > 0 && !r.HasRaisedQuota(size) {
 		size = min(size, reserved)
 	}
 	return append(before, zfs.Setting{Name: "refquota", Value: strconv.FormatInt(size, 10)})
