@@ -113,7 +113,7 @@ func (s *Service) checkUnused(ctx context.Context, rec *record.Stage) error {
 	}
 	path, err := s.findOtherMount(ctx, rec, true)
 	if err == nil && path != "" {
-		err = fault.New(fault.Precondition, "volume %s is still in use at %s: unpublish it there first", rec.VolumeID, path)
+		err = fault.New(fault.Precondition, "volume %s is still in use at %s: unpublish it there first, or unmount it if you have mounted it by hand", rec.VolumeID, path)
 	}
 	return err
 }

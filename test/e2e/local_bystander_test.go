@@ -119,7 +119,13 @@ func TestLocalBindMountOfAnAdministratorStays(t *testing.T) {
 	v.up()
 	v.writeSynced("kept")
 	bind := v.dir + "/administrator"
-	realhost.Sh(t, "mount", "--mkdir", "--bind", v.info["share"], bind)
+	realhost.Sh(t, "mount", "--mkdir", "--bind", "--make-private", v.info["share"], bind)
+	v.nodeUnpublish()
+	_, err := nodeV0().NodeUnstageVolume(deadline(t), &csiv0.NodeUnstageVolumeRequest{VolumeId: v.id, StagingTargetPath: v.staging()})
+	wantFailure(t, err, bind, "unmount it")
+	realhost.Sh(t, "umount", bind)
+
+	realhost.Sh(t, "mount", "--bind", v.info["share"], bind)
 	administrator := startContainer(t, "cd "+bind)
 	v.stopPod()
 	v.reattach(false)
