@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
@@ -160,4 +161,15 @@ func TestRefusedExpansionKeepsTheRaiseOfAThickVolume(t *testing.T) {
 	_, _, err := h.Provisioner().Expand(t.Context(), rig.Larger(v.ID, 1<<50, 0))
 	rig.WantKind(t, err, fault.Range)
 	h.wantWrites(true, 164*mib, 165*mib)
+}
+
+func TestDemotionRaisesNoQuota(t *testing.T) {
+	h := newHost(t)
+	h.fill(h.createSized(100*mib), 8*mib)
+	p := h.Pools().Find("tank")
+	p.SetRole(record.Role{Revision: 2, IsStandby: true})
+	rig.Must(t, h.Mover().Withdraw(t.Context(), p))
+	if space, err := h.Pool.Space(t.Context(), dataset); err != nil || space.RefquotaBytes != 100*mib {
+		t.Errorf("the standby has a quota of %d: %v", space.RefquotaBytes, err)
+	}
 }
