@@ -54,3 +54,13 @@ func TestVerificationDuringAnUploadDoesNotReadItBack(t *testing.T) {
 	h.run().ok()
 	h.wantReadBack(time.Time{})
 }
+
+func TestCheckThatSkipsDataReadsNothingBack(t *testing.T) {
+	h := newHost(t)
+	h.create("a", nfs)
+	h.create("b", nfs)
+	h.run().ok()
+	h.repo.Rotten["b1"], h.repo.SkipsData = true, true
+	h.verify().fails("lost data")
+	h.wantReadBack(time.Time{})
+}

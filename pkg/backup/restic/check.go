@@ -11,6 +11,9 @@ import (
 // maxChecks limits how often a check starts again because of another process.
 const maxChecks = 3
 
+// finalVerdict is the last line of a check that has found errors, and was not killed.
+const finalVerdict = "repository contains errors"
+
 var errChanged = errors.New("another process has pruned or repaired the repository during the check: retry later")
 
 // Check verifies the repository's structure and reads a subset of its data, such as "5%" or "1/12".
@@ -53,7 +56,7 @@ func (r *Repository) check(ctx context.Context, subset string, endsEarly bool) (
 	running, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	found := findings{packs: map[string]bool{}}
-	out, err := r.attempt(running, command{args: []string{"check", read}, skipsLock: true, skipsCache: true, onStderr: func(line string) {
+	out, err := r.attempt(running, command{args: []string{"check", read}, skipsLock: true, skipsCache: true, onStdout: found.readStdout, onStderr: func(line string) {
 		if found.read(line); endsEarly && strings.HasPrefix(line, "error: failed to load snapshot") && !corruptionPattern.MatchString(line) {
 			stop(errChanged)
 		}
@@ -64,7 +67,8 @@ func (r *Repository) check(ctx context.Context, subset string, endsEarly bool) (
 	if err == nil || out == nil || found.first == "" || ctx.Err() != nil {
 		return Damage{}, err
 	}
-	return Damage{Text: out.clean(found.first), Packs: slices.Sorted(maps.Keys(found.packs))}, nil
+	hasReadAll := found.hasBegunData && !found.hasFailedDownload && out.fatal == finalVerdict
+	return Damage{Text: out.clean(found.first), Packs: slices.Sorted(maps.Keys(found.packs)), HasSkippedData: !hasReadAll}, nil
 }
 
 func (r *Repository) indexFiles(ctx context.Context) (map[string]bool, error) {

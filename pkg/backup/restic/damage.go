@@ -34,6 +34,8 @@ type Damage struct {
 	Text string
 	// Packs has the IDs of the corrupt and missing pack files.
 	Packs []string
+	// HasSkippedData is true if the check has not downloaded all of its subset, so further defects may exist.
+	HasSkippedData bool
 }
 
 // findings collects proof of damage from the stderr of a check. restic's own verdict is unusable,
@@ -43,6 +45,12 @@ type findings struct {
 	packs map[string]bool
 	// isBlind is set after a failed listing, which makes every pack look missing.
 	isBlind bool
+	// hasBegunData is set when the download begins, which a corrupt index prevents (runCheck in cmd/restic/cmd_check.go).
+	hasBegunData, hasFailedDownload bool
+}
+
+func (f *findings) readStdout(line string) {
+	f.hasBegunData = f.hasBegunData || line == "read all data" || strings.HasPrefix(line, "read group #")
 }
 
 func (f *findings) read(line string) {
@@ -51,7 +59,9 @@ func (f *findings) read(line string) {
 		return
 	}
 	switch m := packPattern().FindStringSubmatch(line); {
-	case f.isBlind, strings.Contains(line, "download error: "):
+	case strings.Contains(line, "download error: "):
+		f.hasFailedDownload = true
+	case f.isBlind:
 	case m != nil:
 		state := "corrupt"
 		if m[2] == ": does not exist" {

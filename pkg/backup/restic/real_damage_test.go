@@ -72,12 +72,27 @@ func TestDumpOfDamagedImageFails(t *testing.T) {
 	}
 }
 
+func TestDamageHidesNoFailedDownload(t *testing.T) {
+	f, ctx := newFixture(t), t.Context()
+	f.put(random(10000))
+	damaged := f.packsBySize()[1]
+	f.put(random(20000))
+	sound := f.packsBySize()[3]
+	ok(t, flip(damaged))
+	equal(t, must(f.Check(ctx, "")).HasSkippedData, false)
+	f.verify()
+	equal(t, must(f.Check(ctx, "1/12")).HasSkippedData, false)
+	f.serve("restic").answer("GET .*/data/"+filepath.Base(sound), http.StatusForbidden)
+	equal(t, must(f.Check(ctx, "")).HasSkippedData, true)
+}
+
 func TestCorruptIndex(t *testing.T) {
 	f, ctx, data := newFixture(t), t.Context(), random(1000)
 	id := f.put(data)
 	ok(t, flip(f.files("index/*")[0]))
 	found := must(f.Check(ctx, ""))
 	fails(t, errors.New(found.Text), "index")
+	equal(t, found.HasSkippedData, true)
 	s := f.serve("restic")
 	s.answer("GET .*/data/.", http.StatusForbidden)
 	fails(t, errOf(f.Repair(ctx, found)), "403")

@@ -113,7 +113,9 @@ func (t *Target) Verify(ctx context.Context, subset string, now time.Time, alone
 			return nil, errors.Join(fmt.Errorf("cannot repair the damage in backup target %s (%s): %w", t.Name, damage.Text, err), unsaved, unread)
 		}
 	}
-	v.AddRead(subset, now)
+	if !damage.HasSkippedData {
+		v.AddRead(subset, now)
+	}
 	if len(damaged) == 0 {
 		v.Pieces = nil
 	}

@@ -38,6 +38,8 @@ type Repository struct {
 	Unreadable, Unwritable volume.Missing
 	// NoFUSE is the result of CheckFUSE, and IndexErr the error of PiecesIn.
 	NoFUSE, IndexErr error
+	// SkipsData makes a check that finds damage report that it has not downloaded everything.
+	SkipsData bool
 }
 
 // store is what all connections share. As in restic, snapshots with equal content share one blob.
@@ -328,7 +330,7 @@ func (r *Repository) Check(ctx context.Context, subset string) (d restic.Damage,
 		r.Subsets = append(r.Subsets, subset)
 		for _, s := range r.Stored {
 			if r.Lost[s.Content] || r.Rotten[s.Content] && (subset == "" || !r.Hidden[s.Content]) {
-				d.Text = "a pack is bad"
+				d.Text, d.HasSkippedData = "a pack is bad", r.SkipsData
 			}
 		}
 		return nil
