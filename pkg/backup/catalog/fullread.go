@@ -2,11 +2,12 @@ package catalog
 
 import (
 	"cmp"
+	"hash/crc32"
+	"slices"
 	"time"
 )
 
 // LastFullRead returns when a backup has last read all of the volume, or the zero time without an undamaged backup.
-// Before version 0.6.0, only segments recorded that, so the time of the oldest backup stands in.
 func (s Series) LastFullRead() time.Time {
 	switch last := s.Undamaged().Newest(); {
 	case last.Time.IsZero():
@@ -14,8 +15,16 @@ func (s Series) LastFullRead() time.Time {
 	case last.HasSegments():
 		return last.Segments.FullRead
 	default:
-		return cmp.Or(last.FullRead, s[0].Time)
+		return cmp.Or(last.FullRead, s.assumedFullRead())
 	}
+}
+
+// assumedFullRead stands in for the time that versions before 0.6.0 recorded only for segments. The UUID selects a time
+// within the last interval, so that an upgrade does not read all volumes in one night. No time precedes the oldest backup.
+func (s Series) assumedFullRead() time.Time {
+	last := s.Newest()
+	age := time.Duration(crc32.ChecksumIEEE([]byte(last.UUID))) * time.Second % auditInterval
+	return slices.MaxFunc([]time.Time{s[0].Time, last.Time.Add(-age)}, time.Time.Compare)
 }
 
 // IsFullReadDue reports whether the next backup must read all of the volume, even if ZFS reports no change. That limits
