@@ -54,3 +54,18 @@ func TestEachVolumeIsReadMonthly(t *testing.T) {
 		}
 	})
 }
+
+// The history is a ring buffer, which a busy pool overwrites within days.
+func TestHistoryMustReachOnlyTheLastSearch(t *testing.T) {
+	eachProtocol(t, func(t *testing.T, protocol string) {
+		h := newHost(t)
+		h.create("a", protocol)
+		h.wantFullRead(true)
+		h.zfs.Received = zfs.Receives{Until: 1 << 50}
+		h.wantFullRead(false)
+		h.zfs.Received = zfs.Receives{Since: 1 << 50, Until: 1 << 51}
+		h.wantFullRead(false)
+		h.zfs.Received = zfs.Receives{Since: 1<<51 + 1, Until: 1 << 52}
+		h.wantFullRead(true)
+	})
+}

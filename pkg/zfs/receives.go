@@ -28,6 +28,8 @@ type Receives struct {
 	Last map[string]int64
 	// Since is the oldest snapshot in the history. That is a ring buffer, so earlier receives may be missing.
 	Since int64
+	// Until is the newest snapshot in the history, or zero.
+	Until int64
 }
 
 // LastOf returns the last receive of a dataset, or zero.
@@ -54,7 +56,7 @@ func parseReceives(history io.Reader) (Receives, error) {
 	for lines.Buffer(nil, maxHistoryLine); lines.Scan(); {
 		line := lines.Text()
 		if match := snapshotRecord.FindStringSubmatch(line); match != nil {
-			found.Since = min(found.Since, groupOf(match))
+			found.Since, found.Until = min(found.Since, groupOf(match)), max(found.Until, groupOf(match))
 		} else if match := receiveRecord.FindStringSubmatch(line); match != nil {
 			latest = max(latest, groupOf(match))
 			found.Last[match[2]] = latest

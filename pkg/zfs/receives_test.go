@@ -43,7 +43,7 @@ func FuzzReceives(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, seed int64, noise string) {
 		history, want := randomHistory(seed)
-		if got, err := parseReceives(strings.NewReader(history)); err != nil || !maps.Equal(got.Last, want) || got.Since != 30 {
+		if got, err := parseReceives(strings.NewReader(history)); err != nil || !maps.Equal(got.Last, want) || got.Since != 30 || got.Until != 30 {
 			t.Errorf("got %v and %v, want %v from\n%s", got, err, want, history)
 		}
 		if _, err := parseReceives(strings.NewReader(noise + history)); err != nil {

@@ -28,10 +28,11 @@ func (r *run) dropStaleBookmarks(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	r.searchedGroup = received.Until
 	for _, it := range marked {
 		v, cause := it.Volume, doubt
-		if doubt == nil && received.Since > it.bookmark.Bytes("createtxg") {
-			cause = errors.New("the history of the pool no longer includes the last backup that read it")
+		if doubt == nil && received.Since > r.provenGroup(it) {
+			cause = errors.New("the history of the pool no longer includes its last backup")
 		}
 		if received.LastOf(v.Dataset.Name) > it.bookmark.Bytes("createtxg") {
 			cause = errors.New("`zfs receive` has changed it")
@@ -45,4 +46,15 @@ func (r *run) dropStaleBookmarks(ctx context.Context) error {
 		it.bookmark, it.Err = zfs.Dataset{}, cmp.Or(it.Err, pool.WrapError(err, "destroy the outdated bookmark"))
 	}
 	return nil
+}
+
+// provenGroup returns the transaction group up to which the volume is known to descend from its bookmark. An idle volume
+// keeps its bookmark, but each of its backups has searched a further part of the history.
+func (r *run) provenGroup(it *item) int64 {
+	last, created := it.series.Newest(), it.bookmark.Bytes("createtxg")
+	guid, _ := it.bookmark.Value("guid")
+	if isOfThisPool := guid == last.GUID && last.Generation == r.Pool.ImportState().Role.Generation; !isOfThisPool {
+		return created
+	}
+	return max(created, last.SearchedGroup)
 }

@@ -122,6 +122,8 @@ type run struct {
 	Request
 	items      []*item
 	parentGUID string
+	// searchedGroup is the end of the pool's history, or zero if the run has not read it.
+	searchedGroup int64
 	// unconfirmed has the uploaded volumes that still need a receipt. The last receipt was saved at lastReceipt.
 	unconfirmed []*item
 	lastReceipt time.Time

@@ -114,6 +114,8 @@ type Additions struct {
 	Audits   Audits    `json:"audits,omitzero"`
 	// FullRead is the time of the last backup up to this one that was asked to read all data.
 	FullRead time.Time `json:"fullRead,omitzero"`
+	// SearchedGroup is the transaction group up to which the pool's history has shown no receive after the snapshot.
+	SearchedGroup int64 `json:"searchedGroup,omitempty"`
 	// SameAs is the Data of an earlier backup, if a volume was read again for which ZFS has reported no change.
 	SameAs string `json:"sameAs,omitempty"`
 	// Keeps is the volume's record.Volume.BackupAhead. Retention keeps the backup of that time.
