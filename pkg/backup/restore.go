@@ -176,6 +176,9 @@ func (r *Result) choose(v catalog.View, claims [][]catalog.Series, req RestoreRe
 		if r.fail(err); err != nil {
 			continue
 		}
+		if b.Use.LacksFiles {
+			r.warn(fmt.Sprintf("the backup of %s from %s is of a volume that was itself restored in part: check its data", b.Label(), lineage.Stamp(b.Time)))
+		}
 		if s := v.Standing(series); s != reassign.Own && s != reassign.Earlier {
 			b.Use.IsImported = true // the copy inherits this
 		}
@@ -276,7 +279,7 @@ func (m *volumeMaker) restoreOne(ctx context.Context, b catalog.Backup, req Rest
 	var isNew bool
 	switch {
 	case req.DryRun:
-		return nil, m.tryOut(ctx, m.target, b, req, r)
+		return nil, m.tryOut(ctx, b, req, r)
 	case req.To != "":
 		return nil, m.extract(ctx, m.target, b, req)
 	case req.Salvages:
@@ -306,14 +309,14 @@ func (m *volumeMaker) restoreOne(ctx context.Context, b catalog.Backup, req Rest
 
 // tryOut is the dry run of one restore. It fails only for a lack of space. Other obstacles become warnings, so that
 // the dry run also lists the backups for which this host lacks the pool or the KMS.
-func (s *Service) tryOut(ctx context.Context, t *targetState, b catalog.Backup, req RestoreRequest, r *Result) error {
-	if s.restore == nil || req.To != "" || req.Pin != nil {
+func (m *volumeMaker) tryOut(ctx context.Context, b catalog.Backup, req RestoreRequest, r *Result) error {
+	if m.restore == nil || req.To != "" || req.Pin != nil {
 		return nil
 	}
 	if req.Salvages {
-		req.Salvage = &restore.Salvage{}
+		req.Salvage = m.salvageOf(b)
 	}
-	_, _, err := s.restore.Restore(ctx, t.Target, b, req.Options, nil)
+	_, _, err := m.restore.Restore(ctx, m.target.Target, b, req.Options, nil)
 	if err != nil && fault.Kind(err) != fault.Exhausted {
 		r.warn(fmt.Sprintf("a restore of %s would fail: %v", b.Label(), err))
 		return nil

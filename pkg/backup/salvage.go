@@ -16,9 +16,9 @@ import (
 // salvage makes a volume from what remains of a backup. It omits only what a verification has proven lost, so it runs
 // one if it meets other damage.
 func (m *volumeMaker) salvage(ctx context.Context, b catalog.Backup, o restore.Options, report restic.Progress) (*record.Volume, bool, error) {
-	o.Salvage = &restore.Salvage{Pieces: m.catalog.Verification.Pieces}
+	o.Salvage = m.salvageOf(b)
 	v, isNew, err := m.restore.Restore(ctx, m.target.Target, b, o, report)
-	m.lost = volume.MissingOf(o.Salvage.Lost)
+	m.lost = volume.MissingOf(o.Salvage.LostParts())
 	if !errors.Is(err, restic.ErrDamaged) || m.hasVerified {
 		return v, isNew, err
 	}
@@ -29,6 +29,14 @@ func (m *volumeMaker) salvage(ctx context.Context, b catalog.Backup, o restore.O
 	}
 	m.catalog = c
 	return m.salvage(ctx, b, o, report)
+}
+
+// salvageOf returns nil unless a verification has found the backup damaged. A sound one thus gives an ordinary copy.
+func (m *volumeMaker) salvageOf(b catalog.Backup) *restore.Salvage {
+	if !slices.Contains(m.catalog.Verification.Damaged, b.Data) {
+		return nil
+	}
+	return &restore.Salvage{Pieces: m.catalog.Verification.Pieces}
 }
 
 // keepsLastCopies reports whether a removal spares the damaged backups that may still be salvaged. Tarn's own advice

@@ -2,7 +2,9 @@ package backup
 
 import (
 	"errors"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -86,4 +88,65 @@ func TestForgetKeepsTheLastCopyUnlessItIsNamed(t *testing.T) {
 	}
 	h.forget(h.backups, ForgetRequest{Scope: named("a"), Damaged: true}).fails("index is not complete")
 	h.wantSaved("a2")
+}
+
+// salvageClaim returns a new host, on which the newest backup of backUpClaim's volume was salvaged, and that volume's UUID.
+func (h *host) salvageClaim(text string) (_ *host, uuid, salvaged string) {
+	uuid = h.volume("pvc-1").UUID
+	h.repo.Rotten[text] = true
+	h = h.replacement()
+	return h, uuid, h.restore(RestoreRequest{Scope: named(uuid), Salvages: true}).fails("lost in the repository").Backups[0].Restored.ID
+}
+
+func TestClaimGetsASalvagedVolumeOnlyByItsID(t *testing.T) {
+	h := newHost(t)
+	h.backUpClaim(nfs)
+	h, uuid, salvaged := h.salvageClaim("orders")
+	c := h.cluster("first")
+	for _, c.Annotation = range []string{"", uuid} {
+		c.WantPending(claim("pvc-2", nfs), "--salvage")
+	}
+	h.forget(h.backups, ForgetRequest{Scope: named(uuid), Damaged: true}).ok()
+	c.WantPending(claim("pvc-2", nfs))
+	c.Annotation = salvaged
+	c.Bind(claim("pvc-2", nfs), "restored without /data")
+	wantEqual(t, "the event has a time without a value", strings.Contains(c.Event, "0001-"), false)
+}
+
+func TestClaimPrefersWholeDataToASalvagedVolume(t *testing.T) {
+	for _, want := range []string{"orders", "newer"} {
+		h := newHost(t)
+		h.backUpClaim(nfs)
+		h.write("pvc-1", "newer")
+		h.run().ok()
+		h, _, _ = h.salvageClaim("newer")
+		if isHealed := want == "newer"; isHealed {
+			clear(h.repo.Lost)
+			h.verify().ok()
+		}
+		h.cluster("first").Bind(claim("pvc-2", nfs), fromBackup)
+		wantEqual(t, "the claim's data", h.zfs.Read(dataset("pvc-2")), want)
+	}
+}
+
+// Version 0.5.0 takes an unused copy unless it is older than the backups, by one of two times.
+func TestSalvagedVolumeAndItsCopyHaveNoTimeOfACopy(t *testing.T) {
+	h := newHost(t)
+	h.backUpClaim(nfs)
+	h, _, _ = h.salvageClaim("orders")
+	salvaged := h.volume("pvc-1")
+	h.run().ok()
+	copied := h.volume(h.restore(beside(salvaged.UUID)).ok().warns("restored in part").Backups[0].Restored.Name)
+	for _, v := range []*record.Volume{salvaged, copied} {
+		use := record.ReadRestored(v.Dataset).Use
+		wantEqual(t, "the time of a copy is missing", use.CopyOf.IsZero() && v.Assignment().Time.IsZero(), true)
+		wantEqual(t, "the time of the data", use.DataTime(), monday.Add(time.Minute))
+	}
+}
+
+func TestClaimGetsTheSalvageOfASoundBackup(t *testing.T) {
+	h, _ := rebuilt(t)
+	h.restore(RestoreRequest{Salvages: true}).ok()
+	h.cluster("first").Bind(claim("pvc-2", nfs), fromBackup)
+	h.wantOnly("pvc-2", "orders")
 }

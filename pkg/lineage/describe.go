@@ -16,9 +16,13 @@ func Stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 // Describe returns the UUID of a volume, with the date and the origin of its data.
 func Describe(c reassign.Candidate) string {
 	facts := []string{c.Volume, whereabouts(c)}
-	if c.Restored.IsUnused && c.Restored.CopyOf.IsZero() {
+	switch {
+	case !c.Restored.IsUnused:
+	case c.Restored.IsSalvaged():
+		facts = append(facts, "an unused salvage of a damaged backup of "+Stamp(c.Restored.SalvageOf))
+	case c.Restored.CopyOf.IsZero():
 		facts = append(facts, "an unused replica")
-	} else if c.Restored.IsUnused {
+	default:
 		facts = append(facts, "an unused copy of a backup of "+Stamp(c.Restored.CopyOf))
 	}
 	if text := Origin(c); text != "" {

@@ -56,7 +56,7 @@ func (s *search) copyOr(c reassign.Candidate) reassign.Candidate {
 	}
 	copies := lineage.Merge(s.all()).Only(func(copied reassign.Candidate) bool {
 		hasNewest := copied.Choice.Source == c.Backup.Data && c.Backup.Data != "" || !copied.Restored.CopyOf.Before(cmp.Or(c.Backup.Changed, c.Time))
-		return copied.Place == record.InPool && copied.Restored.IsUnused && copied.IsRestoredFrom(c.UUID) && hasNewest
+		return copied.Place == record.InPool && standsInFor(copied, c.UUID) && hasNewest
 	})
 	// A user repeats a restore if the first copy has been written on the host, or has another encryption.
 	for _, copied := range copies {
@@ -65,6 +65,12 @@ func (s *search) copyOr(c reassign.Candidate) reassign.Candidate {
 		}
 	}
 	return c
+}
+
+// standsInFor reports whether c is an unused copy of a backup of the volume with a UUID. A salvaged one lacks data, so a
+// claim gets it only if the annotation names it.
+func standsInFor(c reassign.Candidate, uuid string) bool {
+	return c.Restored.IsUnused && c.IsRestoredFrom(uuid) && !c.Restored.IsSalvaged()
 }
 
 func (s *search) choiceError(rivals lineage.Volumes) error {
@@ -90,7 +96,7 @@ func (s *search) named() lineage.Volumes {
 	}
 	if len(exact) == 0 { // an administrator may have restored it from another installation
 		return s.local.Only(func(c reassign.Candidate) bool {
-			return c.Restored.IsUnused && lineage.IsAtHand(c) && c.IsRestoredFrom(wanted)
+			return lineage.IsAtHand(c) && standsInFor(c, wanted)
 		})
 	}
 	return exact
@@ -104,7 +110,9 @@ func (s *search) wantedOrigin() string {
 	return ""
 }
 
-func isCopy(c reassign.Candidate) bool { return c.Choice.Source != "" || !c.Restored.CopyOf.IsZero() }
+func isCopy(c reassign.Candidate) bool {
+	return c.Choice.Source != "" || !c.Restored.DataTime().IsZero()
+}
 
 func (s *search) isWanted(c reassign.Candidate) bool {
 	return c.UUID == input.Word(s.wanted) || c.Volume == s.wanted

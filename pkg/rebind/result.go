@@ -1,6 +1,7 @@
 package rebind
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -29,7 +30,7 @@ func (b *Binder) recordResult(ctx context.Context, s *search, claim kube.Claim, 
 		return
 	}
 	if t := chosen.AssignmentFor(s.cluster, s.owner.Volume); t.From != "" {
-		message := "the claim has its earlier data back " + describe(t.From, t.Time)
+		message := "the claim has its earlier data back " + describe(t.From, cmp.Or(t.Time, chosen.Restored.SalvageOf))
 		if from := s.backupOf(*chosen); from != nil && lineage.Origin(*from) != "" {
 			message += ", made by " + lineage.Origin(*from)
 		}

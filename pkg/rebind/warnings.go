@@ -117,7 +117,7 @@ func (s *search) passedOver(chosen reassign.Candidate) lineage.Volumes {
 		case c.UUID == chosen.UUID || !lineage.HasData(c):
 			return false
 		case source != nil && c.UUID == source.UUID:
-			return c.Backup.Changed.After(chosen.Restored.CopyOf) && c.Backup.Data != chosen.Choice.Source
+			return c.Backup.Changed.After(chosen.Restored.DataTime()) && c.Backup.Data != chosen.Choice.Source
 		case s.wanted != "": // the user has chosen among rivals, unless the annotation is a leftover
 			return len(last) == 1 && last[0].UUID == c.UUID || c.UUID == input.Word(s.wanted)
 		case c.Backup.Standing == reassign.Concurrent:
@@ -133,7 +133,7 @@ func (s *search) passedOver(chosen reassign.Candidate) lineage.Volumes {
 func timeOfData(c reassign.Candidate) time.Time {
 	switch {
 	case c.Restored.IsUnused:
-		return cmp.Or(c.Restored.CopyOf, c.Time)
+		return cmp.Or(c.Restored.DataTime(), c.Time)
 	case c.Place == record.InPool:
 		return cmp.Or(c.Restored.Last, time.Now())
 	}

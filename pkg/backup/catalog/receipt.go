@@ -275,8 +275,8 @@ func tagValue(tags []string, prefix string) string {
 
 // DataTime returns when the data was current. The backup of an unused copy is only as new as the backup that was restored.
 func (b Backup) DataTime() time.Time {
-	if b.Use.IsUnused && !b.Use.CopyOf.IsZero() {
-		return b.Use.CopyOf
+	if b.Use.IsUnused && !b.Use.DataTime().IsZero() {
+		return b.Use.DataTime()
 	}
 	return b.Time
 }

@@ -125,7 +125,7 @@ func (s Service) describe(ctx context.Context, v *record.Volume) (Copy, error) {
 	restored := record.ReadRestored(v.Dataset)
 	c := Copy{
 		Volume: v.ID.String(), UUID: v.UUID, Owner: record.ReadOwner(v.Dataset), Original: cmp.Or(restored.TrialOf, restored.Predecessors[0]),
-		Time: restored.CopyOf, Nodes: v.Nodes(), IsChosen: v.Choice().Number > 0,
+		Time: restored.DataTime(), Nodes: v.Nodes(), IsChosen: v.Choice().Number > 0,
 	}
 	if len(c.Nodes) > 0 {
 		return c, nil

@@ -248,7 +248,7 @@ func (j *job) describe(r *record.Volume, isFromTrash bool) {
 	case isFromTrash:
 		j.Source = r.UUID
 	case len(restored.Predecessors) > 0:
-		j.Source, j.Time, j.Backup = restored.Predecessors[0], restored.CopyOf, restored.Backup
+		j.Source, j.Time, j.Backup = restored.Predecessors[0], restored.DataTime(), restored.Backup
 	}
 	if files := r.MissingFiles(); files != "" {
 		j.Warnings = append(j.Warnings, "the new data lacks "+files)

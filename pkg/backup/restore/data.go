@@ -79,7 +79,7 @@ func (d data) writeFiles(ctx context.Context, dataset string) (err error) {
 }
 
 func (d data) missing() volume.Missing {
-	return volume.MissingOf(d.salvage.lost()).Join(d.backup.Missing)
+	return volume.MissingOf(d.salvage.LostParts()).Join(d.backup.Missing)
 }
 
 // record names the missing data on the dataset, so that no volume exists without that record.

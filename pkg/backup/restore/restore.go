@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/backup/restic"
@@ -94,7 +95,8 @@ type Salvage struct {
 	Lost []string
 }
 
-func (s *Salvage) lost() []string {
+// LostParts returns Lost, and accepts a nil receiver.
+func (s *Salvage) LostParts() []string {
 	if s == nil {
 		return nil
 	}
@@ -154,7 +156,7 @@ func (h *Host) Restore(ctx context.Context, t *target.Target, b catalog.Backup, 
 		return nil, false, err
 	}
 	h.Pools.Log(req.ID()).WithField("backup", b.Time).WithField("target", t.Name).Info("restored volume")
-	for _, part := range o.Salvage.lost() {
+	for _, part := range o.Salvage.LostParts() {
 		h.Pools.Log(req.ID()).WithField("part", part).Warn("salvaged volume lacks data")
 	}
 	if v, err = h.load(ctx, req.ID()); err == nil {
@@ -214,7 +216,16 @@ func (h *Host) addProperties(parent zfs.Dataset, req *provision.FillRequest, b c
 	}
 	req.Choice.Source = b.Data
 	req.Assignment = record.Assignment{Cluster: cmp.Or(o.Cluster, b.Cluster), From: record.InBackup, Time: b.Time, IsWaiting: true}
+	if isCopyOfSalvage := b.Use.IsUnused && b.Use.IsSalvaged(); o.Salvage != nil || isCopyOfSalvage {
+		markSalvaged(req)
+	}
 	return nil
+}
+
+// markSalvaged also removes the time of the assignment, which version 0.5.0 would take for a missing CopyOf.
+func markSalvaged(req *provision.FillRequest) {
+	req.Restored.SalvageOf = req.Restored.CopyOf
+	req.Restored.CopyOf, req.Assignment.Time = time.Time{}, time.Time{}
 }
 
 func (h *Host) chooseKMS(wanted, former string) (string, error) {

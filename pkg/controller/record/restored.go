@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -23,6 +24,9 @@ type Restored struct {
 type Use struct {
 	// CopyOf is the time of the backup from which the volume was made, or that of the first one for a copy of an unused copy.
 	CopyOf time.Time `json:"copyOf,omitzero"`
+	// SalvageOf takes the place of CopyOf if that backup was damaged. Without CopyOf, version 0.5.0 ranks the volume below
+	// all backups, and so does not give it to a claim.
+	SalvageOf time.Time `json:"salvageOf,omitzero"`
 	// Original is the UUID of the volume that wrote the data. Only a copy of an unused copy has it.
 	Original string `json:"original,omitempty"`
 	// TrialClaim is the claim that --as has named, and TrialOf the UUID of the volume whose backup it has got.
@@ -39,6 +43,12 @@ type Use struct {
 	// LacksFiles is true if the restore has left out files.
 	LacksFiles bool `json:"lacksFiles,omitempty"`
 }
+
+// IsSalvaged reports whether the volume was made from what was left of a damaged backup.
+func (u Use) IsSalvaged() bool { return !u.SalvageOf.IsZero() }
+
+// DataTime returns CopyOf or SalvageOf.
+func (u Use) DataTime() time.Time { return cmp.Or(u.CopyOf, u.SalvageOf) }
 
 // RestoredBookmark marks the state of a volume at the end of its restore.
 const RestoredBookmark = "tarn-restored"

@@ -200,7 +200,8 @@ func (h *Host) backupOf(ctx context.Context, c reassign.Candidate) (catalog.Back
 		return catalog.Backup{}, ForeignError(c)
 	}
 	if len(series) > 0 && len(series.Sound()) == 0 {
-		return catalog.Backup{}, fault.New(fault.Unavailable, "all backups of the claim's earlier volume %s are damaged: see `tarn backup list`, or %s", c.Volume, reassign.AskForEmpty)
+		return catalog.Backup{}, fault.New(fault.Unavailable, "all backups of the claim's earlier volume %s are damaged: "+
+			"for what is left, run `tarn backup restore %s --salvage`, and annotate the claim with %s=ID of the new volume; or %s", c.Volume, c.UUID, volume.RebindAnnotation, reassign.AskForEmpty)
 	}
 	if b := series.Sound().Newest(); !b.Time.Before(c.Time) {
 		return b.Backup, nil
