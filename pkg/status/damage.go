@@ -50,16 +50,19 @@ func (d Damage) places(r *report.Reconcile) (list []string) {
 	return list
 }
 
+// advice puts the scrub before the restore. ZFS also logs the reads that have failed during an outage and succeeded after it
+// (zio_done in module/zfs/zio.c), and a restore would replace that intact data with older data.
 func (d Damage) advice() string {
-	repair := fmt.Sprintf("restore or delete the files, disks and snapshots that `zpool status -v %s` lists", d.Zpool)
-	if d.IsStandby {
-		example := "VOLUME"
-		if len(d.Volumes) == 1 {
-			example = path.Base(d.Volumes[0])
-		}
-		repair = fmt.Sprintf("see `zpool status -v %s`, run `tarn pool resend %s %s` on the active host for each volume", d.Zpool, d.Pool, example)
+	if !d.IsStandby {
+		return fmt.Sprintf("replace any failing drive, and run `zpool scrub %[1]s` up to twice, because an outage also leaves such errors on intact data; "+
+			"then restore only what `zpool status -v %[1]s` still lists", d.Zpool)
 	}
-	return fmt.Sprintf("%s, replace any failing drive, and run `zpool scrub %s`", repair, d.Zpool)
+	example := "VOLUME"
+	if len(d.Volumes) == 1 {
+		example = path.Base(d.Volumes[0])
+	}
+	return fmt.Sprintf("see `zpool status -v %[1]s`, run `tarn pool resend %[2]s %[3]s` on the active host for each volume, replace any failing drive, and run `zpool scrub %[1]s`",
+		d.Zpool, d.Pool, example)
 }
 
 // nameVolumes lists some of the volumes, with their claims if the last reconcile has them. r can be nil.

@@ -60,7 +60,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: ZFS has found permanent errors in a pool on {{ or $labels.storage_host $labels.instance }}
-          description: Some data cannot be read. `tarn status` names the volumes and the remedy. Act before the last good backup expires.
+          description: Some data could not be read. `tarn status` names the volumes and the remedy. Act before the last good backup expires.
       - alert: TarnDataAtRisk
         expr: tarn_problems{reason="DataAtRisk"} > 0
         for: 15m
