@@ -18,7 +18,7 @@ func TestAReleaseOpensNoUnusedZvol(t *testing.T) {
 	device, zvols := realhost.Device(t, dataset), blockdev.NewZvols(nil)
 	realhost.Sh(t, "udevadm", "settle", "--timeout=60")
 	watcher := must[int](t, "inotify")(unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC))
-	defer unix.Close(watcher) //nolint:errcheck // it was only read
+	defer unix.Close(watcher)
 	must[int](t, "watch")(unix.InotifyAddWatch(watcher, device, unix.IN_OPEN))
 	if err := zvols.ReleaseDevice(deadline(t), dataset); err != nil {
 		t.Fatal(err)
