@@ -264,7 +264,7 @@ func TestFullPool(t *testing.T) {
 	}
 	ballast := h.leaveFree(2 * mib)
 	h.refuses("backup restore shop/large --as trial/", "it needs 6.*free up space")
-	h.refuses("backup restore shop/data --as trial/", "space")
+	h.refuses("backup restore shop/data --as refused/", "space") // a repetition with the same name would keep this backup
 	h.wantClean()
 	// Deferred frees soon give a filled pool some room again. A larger slop space keeps it full.
 	const slop = "/sys/module/zfs/parameters/spa_slop_shift"
