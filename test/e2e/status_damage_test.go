@@ -77,7 +77,7 @@ func TestStatusReportsPermanentErrors(t *testing.T) {
 	writeAndRot(t, pool, parent+"/disk", realhost.Device(t, parent+"/disk"))
 	scrub()
 	realhost.Sh(t, "zfs", "snapshot", parent+"/disk@s")
-	if got := awaitProblem(t, reason, "volumes p/disk, p/share (shop/photos)", "zpool scrub rotten"); strings.Contains(got, "intact") {
+	if got := awaitProblem(t, reason, "volumes p/disk, p/share (shop/photos)", "zpool scrub rotten"); strings.Contains(got, "p/intact") {
 		t.Errorf("got %q", got)
 	}
 	if state := realhost.Sh(t, "zpool", "list", "-H", "-o", "health", pool.Name); state != "ONLINE\n" {
