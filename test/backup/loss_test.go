@@ -75,7 +75,7 @@ func (h *host) wantText(text string, parts ...string) {
 func (h *host) replace() (next *host, manifests string) {
 	h.destroy()
 	next = newHost(h.T, h.target, "new")
-	return next, next.follow(next.commands("restore.md", "restore-everything-on-a-new-host")...)
+	return next, next.follow(next.commands("recovery.md", "restore-volumes-by-hand")...)
 }
 
 func TestLostHost(t *testing.T) {

@@ -17,7 +17,7 @@ func TestManual(t *testing.T) {
 	check(t, os.RemoveAll(s.dir), os.Mkdir(s.dir, 0o700))
 	h := newHost(t, s.serveS3())
 	h.refuses("backup list", "tarn backup init")
-	setup := h.commands("backups.md", "set-up-a-target")
+	setup := h.commands("backups.md", "start-the-backups")
 	h.wantText(h.follow(setup[0]), "password")
 	h.backup("list", 0)
 	s.reset()
@@ -31,7 +31,7 @@ func TestManual(t *testing.T) {
 	h.wantText(h.follow(setup...), "shop/data", "shop/db", "complete")
 	first := time.Now()
 
-	h.follow(h.commands("restore.md", "restore-single-files")...)
+	h.follow(h.commands("restore.md", "fetch-files-without-the-plugin")...)
 	h.wantContent(h.pool.Dir+"/restored"+report, h.content(files.path()+report))
 	h.wantText(h.follow(h.commands("restore.md", "restore-beside-the-original")...), "name: data-restored")
 	again := files.from(h.backup("restore shop/data --as data-restored", 1)[0])

@@ -144,7 +144,7 @@ func (c *cluster) survivesLosses(ctx context.Context) error {
 		c.caseStep("connect the new host"),
 		act{"a proxy for the routers' Service", c.startProxy},
 		c.caseStep("the host is ready for backups"),
-		c.follow(restorePage, "The storage host is lost"),
+		c.follow(recoveryPage, "The storage host is lost"),
 
 		act{"the proxy stops", func(ctx context.Context) (string, error) { return "", c.end(ctx, "proxy") }},
 		c.rebindStep("reset the node"),

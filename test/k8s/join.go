@@ -58,7 +58,7 @@ func (c *cluster) recoversKeys(ctx context.Context) error {
 	return c.acts(ctx,
 		c.joinStep("a node joins by token"),
 		c.joinStep("choose a passphrase"),
-		c.joinSection(recoveryPage, "Save the keys"),
+		c.joinSection(backupsPage, "Save the keys without the plugin"),
 		c.joinSection(machinesPage, "Lock out a node"),
 		c.joinStep("that node is locked out"),
 		c.joinStep("the namespace is lost"),

@@ -12,7 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
-// restoreAll follows "Restore everything on a new host", and binds the volume by hand.
+// restoreAll follows "Restore volumes by hand", and binds the volume by hand.
 func (s *site) restoreAll(installation string) {
 	s.t.Helper()
 	s.act()

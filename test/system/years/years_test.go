@@ -146,9 +146,9 @@ func (y *years) configureTarget(g *lab.Guest) {
 func (y *years) protect() {
 	y.configureTarget(y.First)
 	lab.WaitReady(y.T, y.First, "")
-	y.Follow(y.First, "backups.md#set-up-a-target", 0)
+	y.Follow(y.First, "backups.md#start-the-backups", 0)
 	y.Enter(y.First, y.Lines("snapshots.md#scheduled-snapshots", 1)[0]+" --backup offsite")
-	y.Follow(y.First, "backups.md#set-up-a-target", 2)
+	y.Follow(y.First, "backups.md#start-the-backups", 2)
 	y.Eventually(y.First, "tarn snapshots shop/db | grep scheduled")
 	y.First.Sh("tarn check >&2")
 }
@@ -208,7 +208,7 @@ func (y *years) promote() {
 // backUp expects that the schedule and the target have followed the volume through both hosts.
 func (y *years) backUp() {
 	y.saved = y.db.advance()
-	y.Follow(y.First, "backups.md#set-up-a-target", 2)
+	y.Follow(y.First, "backups.md#start-the-backups", 2)
 	y.Follow(y.First, "backups.md#verify-and-repair", 0)
 	y.First.Sh("tarn snapshots shop/db | grep scheduled; tarn protect --namespace shop | grep hourly=24")
 }
@@ -223,7 +223,7 @@ func (y *years) restoreEverything() {
 	y.installOneHost()
 	y.configureTarget(y.First)
 	lab.WaitReady(y.T, y.First, "")
-	for _, line := range y.Lines("restore.md#restore-everything-on-a-new-host", 0) {
+	for _, line := range y.Lines("recovery.md#restore-volumes-by-hand", 0) {
 		y.Enter(y.First, "cd /root; "+line)
 	}
 	y.First.Sh("grep 'volumeHandle: " + y.disk.ID + "' /root/restored.yaml; zfs get -Ho value encryption tank/csi/encrypted | grep aes")
