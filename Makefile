@@ -333,7 +333,7 @@ k8s-router: build ## [20 min] Upgrade a real cluster to a router with two storag
 	hack/k8s/run router
 
 .PHONY: k8s-join
-k8s-join: build build/k8s/release-0.3.0 ## [25 min] Switch a released cluster to a list of hosts, join and migrate, isolate pods, and restore the keys
+k8s-join: build plugin build/k8s/release-0.3.0 ## [25 min] Switch a released cluster to a list of hosts, join and migrate, isolate pods, and restore the keys
 	hack/k8s/run join
 
 .PHONY: k8s-plugin

@@ -101,7 +101,7 @@ var pieces = []piece{
 	cluster("k8s-local", 23).core("a local volume never has two writers, even with a frozen kubelet"),
 	cluster("k8s-move", 14),
 	cluster("k8s-router", 70),
-	cluster("k8s-join", 19),
+	cluster("k8s-join", 19).in("cmd/kubectl-tarn"),
 	cluster("k8s-backup", 6),
 	cluster("k8s-plugin", 14).in("cmd/kubectl-tarn"),
 	cluster("k8s-manual", 20).only("QuickStart").in("cmd/kubectl-tarn"),

@@ -62,7 +62,7 @@ func (s *site) settle() {
 
 // commands returns those in the first block of a section, as they would be without Kubernetes.
 func (s *site) commands(page, anchor string) []markdown.Command {
-	d := markdown.Parse(strings.ReplaceAll(s.page(page), "kubectl -n tarn exec deployment/tarn-router -- /", ""))
+	d := markdown.Parse(strings.ReplaceAll(s.page(page), "kubectl tarn ", "tarn "))
 	blocks := d.Section(anchor)
 	s.equal(anchor+" has a block", len(blocks) > 0, true)
 	list, err := blocks[0].Commands()

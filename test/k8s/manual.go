@@ -138,7 +138,7 @@ func (c *cluster) shellStep(file, title string) act {
 	}}
 }
 
-// asUser runs commands in the shell of an administrator, whose ssh reaches the guests.
+// asUser runs commands in the shell of an administrator, whose ssh reaches the guests, and whose kubectl finds the plugin.
 func (c *cluster) asUser(ctx context.Context, script, input string) (string, error) {
 	root, err := os.Getwd()
 	if err != nil {
@@ -151,7 +151,7 @@ func (c *cluster) asUser(ctx context.Context, script, input string) (string, err
 	}
 	cmd := exec.CommandContext(ctx, "bash", "-ex", "-o", "pipefail", c.path("commands.sh"))
 	cmd.Dir, cmd.Stdin, cmd.WaitDelay = c.userFile(""), strings.NewReader(input), time.Minute
-	cmd.Env = append(c.environment(), "HOME="+c.path("home"), "KUBECONFIG="+c.kubeconfig("admin"), "PATH="+c.programs+":"+os.Getenv("PATH"),
+	cmd.Env = append(c.environment(), "HOME="+c.path("home"), "KUBECONFIG="+c.kubeconfig("admin"), "PATH="+c.programs+":"+os.Getenv("PATH")+":"+filepath.Join(root, "bin"),
 		"BACKUP_TOOLS="+c.backupTools)
 	return printed(cmd)
 }

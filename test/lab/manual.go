@@ -19,7 +19,7 @@ func (c *Cluster) AdaptNames(preferred ...string) {
 		"ssh worker-1", "ssh "+c.Node.Name, "ssh witness", "ssh "+c.Node.Name, "worker-1", "node-1",
 		"192.0.2.10", StorageAddress, "192.0.2.11", SecondAddress, "192.0.2.12", NodeAddress, "192.0.2.20", NodeAddress,
 		"ata-DISK-1", "virtio-disk0", "ata-DISK-2", "virtio-disk1", "ata-DISK-3", "virtio-disk0", "ata-DISK-4", "virtio-disk1",
-		"kubectl -n tarn exec deployment/tarn-router -- /tarn ", InRouter)...)
+		"kubectl tarn machines ", InRouter+"machines ")...)
 }
 
 // Lines returns the nth block of a section of the page. A section of another page has the form FILE#SECTION.

@@ -54,7 +54,7 @@ func TestRebootWithNVMe(t *testing.T) {
 	)
 }
 
-// olderNodeRefusesNVMe expects the message that docs/nvme.md quotes for version 0.3.0.
+// olderNodeRefusesNVMe expects the message with which version 0.3.0 refuses an NVMe volume.
 func olderNodeRefusesNVMe(c *lab.Cluster) {
 	lab.StartProgram(c.Node, lab.PreviousTarn, strings.Fields(lab.DirectNode)...)
 	v := c.Create("refused", "nvme")
