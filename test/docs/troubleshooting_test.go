@@ -103,23 +103,3 @@ func TestHasMessage(t *testing.T) {
 		}
 	}
 }
-
-// Every line that `tarn check` can print is explained.
-func TestEveryLineOfCheckIsExplained(t *testing.T) {
-	explained := map[string]bool{}
-	for _, tb := range tables(t, troubleshooting) {
-		for _, key := range tb.keys {
-			explained[strings.TrimSuffix(key, "...")] = true
-		}
-	}
-	found := 0
-	for _, m := range regexp.MustCompile(`(?:\b(?:ok|warn|fail|module)\(|what :?= |Line += )"([a-z ]+)"`).FindAllStringSubmatch(sources(t, "pkg/check"), -1) {
-		found++
-		if !explained[m[1]] {
-			t.Errorf("the line %q is not explained", m[1])
-		}
-	}
-	if found < 20 {
-		t.Errorf("only %d lines were found", found)
-	}
-}

@@ -15,6 +15,8 @@ var (
 	// shortHash matches the form of an abbreviated commit.
 	shortHash  = regexp.MustCompile(`\b[0-9a-f]{7}\b`)
 	versionRow = regexp.MustCompile(`(?m)^\| (\d+\.\d+\.\d+) \| (?:[0-9a-f]{7,8}|v[\d.]+|not tagged yet) \|$`)
+	// releaseHeading matches the heading of a released version, with its date.
+	releaseHeading = regexp.MustCompile(`^(\d+\.\d+\.\d+) - \d{4}-\d\d-\d\d$`)
 )
 
 // Only the changelog's table of versions names commits.
@@ -32,7 +34,7 @@ func TestPagesNameVersionsInsteadOfCommits(t *testing.T) {
 	}
 }
 
-func TestEveryVersionHasACommit(t *testing.T) {
+func TestEveryVersionHasADateAndACommit(t *testing.T) {
 	text := read(t, "CHANGELOG.md")
 	var known []string
 	for _, row := range versionRow.FindAllStringSubmatch(text, -1) {
@@ -40,13 +42,15 @@ func TestEveryVersionHasACommit(t *testing.T) {
 	}
 	var versions []string
 	for _, section := range strings.Split(text, "\n## ")[1:] {
-		version, rest, _ := strings.Cut(section, "\n")
-		if version == "Versions" || version == "Unreleased" && rest == "" {
+		heading, _, _ := strings.Cut(section, "\n")
+		if heading == "Versions" || heading == "Unreleased" {
 			continue
 		}
-		if version != "Unreleased" {
-			versions = append(versions, version)
+		release := releaseHeading.FindStringSubmatch(heading)
+		if release == nil {
+			t.Fatalf("the heading %q needs the form 1.2.0 - 2030-01-31", heading)
 		}
+		versions = append(versions, release[1])
 	}
 	if !slices.Equal(versions, known) {
 		t.Errorf("the changelog has the sections %q, and its table needs %q", versions, known)
@@ -84,10 +88,10 @@ func TestTheChartAndTheManifestsFollowTheVersion(t *testing.T) {
 func TestTheChangelogFollowsTheVersion(t *testing.T) {
 	number, _, isPrerelease := strings.Cut(strings.TrimPrefix(version.Version, "v"), "-")
 	text := read(t, "CHANGELOG.md")
-	if isPrerelease && strings.Contains(text, "\n## "+number+"\n") {
+	if isPrerelease && strings.Contains(text, "\n## "+number+" - ") {
 		t.Errorf("%s is released: run make set-version with the next version", number)
 	}
-	if !isPrerelease && !strings.HasPrefix(text, "# Changelog\n\n## "+number+"\n") {
+	if !isPrerelease && !strings.HasPrefix(text, "# Changelog\n\n## "+number+" - ") {
 		t.Errorf("the changelog does not start with %s", number)
 	}
 }
