@@ -25,7 +25,7 @@ func (c *cluster) servesClaims(ctx context.Context) error {
 		c.section("Add snapshots"),
 		act{"the snapshot class exists", c.hasSnapshotClass},
 		act{"snapshot-controller", c.startSnapshotController},
-		c.section("Create a first volume"),
+		c.shellStep("install.sh", "a class of the chart serves a pod"),
 		act{"claims of " + small + " are bound", c.claim},
 		act{"pods write a file", c.write},
 		c.sectionOf(kmsPage, "In a cluster"),
