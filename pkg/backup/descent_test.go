@@ -36,6 +36,20 @@ func TestEachTargetChecksTheDescent(t *testing.T) {
 	})
 }
 
+func TestChangedFilesAndImagesNeedNoHistory(t *testing.T) {
+	eachProtocol(t, func(t *testing.T, protocol string) {
+		h := newHost(t)
+		h.useSegments(protocol == nfs)
+		h.create("a", protocol)
+		h.wantFullRead(true)
+		h.write("a", "a2")
+		h.wantFullRead(protocol == iscsi)
+		wantEqual(t, "the searches for a changed volume", h.zfs.Searches, 0)
+		h.wantFullRead(false)
+		wantEqual(t, "the searches for an idle volume", h.zfs.Searches, 1)
+	})
+}
+
 func TestEachVolumeIsReadMonthly(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, protocol string) {
 		h := newHost(t)

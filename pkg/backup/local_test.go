@@ -99,6 +99,7 @@ func TestEachDoubtReadsAllFilesOfALocalWriter(t *testing.T) {
 	for name, doubt := range map[string]func(*host){
 		"lost bookmark":  (*host).dropBookmark,
 		"other bookmark": func(h *host) { rig.Must(h.T, h.misplaceBookmark(h.T.Context())) },
+		"receive":        func(h *host) { h.zfs.Received.Last = map[string]int64{"/csi/a": 1 << 60} },
 		"failed stream":  func(h *host) { h.zfs.SendErr = errors.New("damaged") },
 		"unsafe stream":  func(h *host) { h.zfs.EncryptedErr = errors.New("too old") },
 		"promotion":      func(h *host) { h.pool().SetRole(record.Role{Revision: 1, Lineage: record.Lineage{Generation: 1}}) },
@@ -112,7 +113,7 @@ func TestEachDoubtReadsAllFilesOfALocalWriter(t *testing.T) {
 			saves := len(h.repo.Parents)
 			wantEqual(t, "the parent", h.parentOfRun().ID, "")
 			wantEqual(t, "the number of saves", len(h.repo.Parents), saves+1)
-			h.zfs.SendErr, h.zfs.EncryptedErr = nil, nil
+			h.zfs.SendErr, h.zfs.EncryptedErr, h.zfs.Received.Last = nil, nil, nil
 			h.wantParent("after the doubt", true)
 		})
 	}

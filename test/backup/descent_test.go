@@ -38,6 +38,13 @@ func TestForcedReceive(t *testing.T) {
 		c.wantBackup(content)
 		h.wantUnchanged(c.name, true)
 	}
+	files := claims[0]
+	h.sh("zfs", "destroy", files.dataset()+"@a,b")
+	files.receiveOlderState()
+	check(t, writeAt(files.path()+"/later", 0, random(9))) // a changed dataset is not searched for in the history
+	h.wantUnchanged(files.name, false)
+	files.wantBackup(h.content(files.path()))
+
 	h.sh("date", "--set", "2040-02-10")
 	for _, b := range h.backup("run", 2) {
 		if b.Unchanged || b.Transfer.ReadBytes < changeBytes {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
@@ -18,7 +19,7 @@ const historyTimeout = 15 * time.Minute
 // dropStaleBookmarks destroys the bookmarks from which their volumes may no longer descend. A `zfs receive -F` discards
 // writes as a rollback does, but keeps the bookmarks, so ZFS would not report that change.
 func (r *run) dropStaleBookmarks(ctx context.Context) error {
-	marked := slices.DeleteFunc(slices.Clone(r.items), func(it *item) bool { return it.bookmark.Name == "" })
+	marked := slices.DeleteFunc(slices.Clone(r.items), func(it *item) bool { return !r.trustsReportedChanges(it) })
 	if len(marked) == 0 {
 		return nil
 	}
@@ -46,6 +47,13 @@ func (r *run) dropStaleBookmarks(ctx context.Context) error {
 		it.bookmark, it.Err = zfs.Dataset{}, cmp.Or(it.Err, pool.WrapError(err, "destroy the outdated bookmark"))
 	}
 	return nil
+}
+
+// trustsReportedChanges reports whether a volume's backup relies on the changes that ZFS reports since its bookmark.
+// Other backups need no search of the history, because restic reads a whole image, and compares the times of all files.
+func (r *run) trustsReportedChanges(it *item) bool {
+	hasSegments := it.Volume.DatasetKind() == volume.Disk && r.Target.UsesSegments
+	return it.bookmark.Name != "" && (!it.mayDiffer() || hasSegments || it.Volume.HasHadLocalWriter())
 }
 
 // provenGroup returns the transaction group up to which the volume is known to descend from its bookmark. An idle volume

@@ -21,6 +21,7 @@ import (
 
 // Receives implements backup.ZFS.
 func (z *ZFS) Receives(context.Context, string) (zfs.Receives, error) {
+	z.locked(func() { z.Searches++ })
 	return z.Received, z.HistoryErr
 }
 

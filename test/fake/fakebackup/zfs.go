@@ -27,9 +27,10 @@ type ZFS struct {
 	frozen, marked map[string]string
 	// Unsynced has the former texts of the volumes whose writes do not count in the property written yet.
 	Unsynced map[string]string
-	// Received and HistoryErr are the results of Receives.
+	// Received and HistoryErr are the results of Receives, and Searches counts its calls.
 	Received   zfs.Receives
 	HistoryErr error
+	Searches   int
 	// lastFilesystem was last mounted, and lastZvol was last opened. Opened is the later of the two.
 	Opened, lastFilesystem, lastZvol string
 	// SyncOfDevice is the property sync of the last opened zvol, at that moment.
