@@ -41,12 +41,12 @@ func (h *host) failing(command, pattern string) backup.Row {
 }
 
 func (c *claim) bytes() []byte {
-	data, err := os.ReadFile(c.path())
+	data, err := os.ReadFile(c.file())
 	check(c, err)
 	return data
 }
 
-// wantAround checks that a disk has the data, except for zeros in one range of at most maxBytes.
+// wantAround checks that a disk or a file has the data, except for zeros in one range of at most maxBytes.
 func (c *claim) wantAround(data []byte, ranges []string, maxBytes int) (first, last int) {
 	c.Helper()
 	if len(ranges) != 1 {
@@ -63,6 +63,7 @@ func (c *claim) wantAround(data []byte, ranges []string, maxBytes int) (first, l
 }
 
 func TestSalvage(t *testing.T) {
+	t.Run("LargeFile", salvageALargeFile)
 	h := newHost(t, newStore(t), "kms")
 	files, image := h.create("data", "nfs", 8*mib, "encryption=on"), h.create("image", "block", 10*mib)
 	check(t, writeAt(files.path()+"/kept", 0, random(999)))
@@ -105,6 +106,17 @@ func TestSalvage(t *testing.T) {
 		h.tarn("backup forget --damaged --yes " + b.UUID)
 	}
 	h.tarn("backup verify")
+}
+
+func salvageALargeFile(t *testing.T) {
+	h := newHost(t, newStore(t))
+	c, data := h.create("data", "nfs", 32*mib), random(9*mib)
+	c.backUpAndRot(func() { check(t, writeAt(c.file(), 0, data), os.Chown(c.file(), 70, 71)) })
+	c.remove()
+	row := h.failing("restore shop/data --salvage", `without /file, bytes \d+ to \d+ \(lost in the repository\)`)
+	c.wantAround(data, []string{strings.TrimPrefix(row.Lost.String(), "/file, ")}, 8*mib)
+	h.wantText(h.content(c.path()), "-rw-r--r-- 70:71")
+	h.wantClean()
 }
 
 // restic's cache would hide the loss.

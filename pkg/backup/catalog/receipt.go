@@ -156,7 +156,7 @@ type Verification struct {
 	Unrepaired string `json:"unrepaired,omitempty"`
 	// Damaged lists the restic snapshots that lack data.
 	Damaged []string `json:"damaged,omitempty"`
-	// Pieces has the lengths that a repair has removed from restic's index, and that the salvage of an image needs.
+	// Pieces has the lengths that a repair has removed from restic's index, and that the salvage of a file or an image needs.
 	Pieces map[string]int64 `json:"pieces,omitempty"`
 	// Read has the start of the last verification that has downloaded each part of the data.
 	Read [Parts]time.Time `json:"read,omitzero"`

@@ -3,8 +3,6 @@ package catalog
 import (
 	"maps"
 	"slices"
-
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Salvageable returns the view in which a backup counts as damaged only if nothing is left of its data.
@@ -30,10 +28,10 @@ func (c *Catalog) KeepsDamage(removed []string) bool {
 	return false
 }
 
-// HasImages reports whether any backup has a disk as an image.
-func (c *Catalog) HasImages() bool {
+// NeedsPieces reports whether any backup has files or an image, whose salvage needs Verification.Pieces.
+func (c *Catalog) NeedsPieces() bool {
 	for _, s := range c.series {
-		if slices.ContainsFunc(s, func(e Entry) bool { return e.Kind() == volume.Disk && !e.HasSegments() }) {
+		if slices.ContainsFunc(s, func(e Entry) bool { return !e.HasSegments() }) {
 			return true
 		}
 	}

@@ -5,12 +5,15 @@ package restic
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"slices"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/backup/gaps"
 	"github.com/tarn-csi/tarn/pkg/backup/segment"
@@ -124,14 +127,54 @@ func TestSalvageOfFiles(t *testing.T) {
 	}
 	id := must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil)).ID
 	ok(t, flip(pack))
-	is(t, errOf(f.SalvageFiles(ctx, id, bind(t.TempDir()), nil)), ErrDamaged)
+	is(t, errOf(f.SalvageFiles(ctx, id, nil, bind(t.TempDir()), nil)), ErrDamaged)
 	f.verify()
 	is(t, f.RestoreFiles(ctx, id, bind(t.TempDir()), nil), ErrDamaged)
 
-	lost := must(f.SalvageFiles(ctx, id, bind(target), nil))
+	lost := must(f.SalvageFiles(ctx, id, nil, bind(target), nil))
 	equal(t, lost[len(lost)-1], "/y/link (lost in the repository)")
 	equal(t, len(lost), len(damaged)+1)
 	equal(t, describe(t, target), slices.DeleteFunc(describe(t, source), func(line string) bool { return len(line) > len(content) }))
+}
+
+// The lost pack has a small file, and two pieces of a large one with sound ones between them.
+func TestSalvageKeepsTheRestOfAFile(t *testing.T) {
+	const dir, name, size = "/a:b", "/a:b/\xff \"db\"*", 60 << 20
+	f, ctx, source, target := newFixture(t), t.Context(), t.TempDir(), t.TempDir()
+	content := random(28 << 20)
+	save := func() string {
+		ok(t, errors.Join(os.WriteFile(source+name, content, 0o640), os.Truncate(source+name, size)))
+		return must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil)).ID
+	}
+	ok(t, errors.Join(os.Mkdir(source+dir, 0o750), os.WriteFile(source+name, nil, 0o640), os.Link(source+name, source+"/link"),
+		os.Chown(source+name, 70, 71), unix.Setxattr(source+name, "user.a", []byte("b"), 0)))
+	save()
+	old := f.files("data/*/*")
+	content[4<<20]++
+	content[22<<20]++
+	ok(t, os.WriteFile(source+"/small", random(1000), 0o600))
+	id := save()
+	for _, pack := range slices.DeleteFunc(f.packsBySize(), func(pack string) bool { return slices.Contains(old, pack) })[1:] {
+		ok(t, os.Remove(pack))
+	}
+
+	lost := must(f.SalvageFiles(ctx, id, f.verify(), bind(target), nil))
+	equal(t, lost[len(lost)-1], "/small (lost in the repository)")
+	var ranges gaps.List
+	for _, text := range lost {
+		var first, last int64
+		if _, err := fmt.Sscanf(text, "/link, bytes %d to %d", &first, &last); err == nil {
+			ranges = append(ranges, gaps.Gap{Start: first, End: last + 1})
+		}
+	}
+	equal(t, []int{len(ranges), len(lost)}, []int{2, 5})
+	wantAround(t, must(os.ReadFile(target+name)), must(os.ReadFile(source+name)), ranges)
+	var got, want unix.Stat_t
+	ok(t, errors.Join(unix.Stat(target+name, &got), unix.Stat(source+name, &want)))
+	equal(t, []any{got.Mode, got.Uid, got.Gid, got.Nlink, got.Mtim}, []any{want.Mode, want.Uid, want.Gid, want.Nlink, want.Mtim})
+	equal(t, got.Blocks*512 < size/2, true)
+	equal(t, must(unix.Getxattr(target+name, "user.a", nil)), 1)
+	equal(t, must(os.Stat(target+dir)).Mode().Perm(), 0o750)
 }
 
 func TestSalvageAroundALostDirectory(t *testing.T) {
@@ -140,10 +183,10 @@ func TestSalvageAroundALostDirectory(t *testing.T) {
 	s := f.serve("restic")
 	s.answer("GET .*/data/"+pack[strings.LastIndex(pack, "/")+1:], http.StatusForbidden)
 	ok(t, os.RemoveAll(f.config.CacheDir))
-	fails(t, errOf(f.SalvageFiles(ctx, id, bind(t.TempDir()), nil)), "credentials")
+	fails(t, errOf(f.SalvageFiles(ctx, id, nil, bind(t.TempDir()), nil)), "credentials")
 
 	f.config.Repository = f.dir
 	f.lose(pack)
-	equal(t, must(f.SalvageFiles(ctx, id, bind(target), nil)), []string{"/a/b (lost in the repository)"})
+	equal(t, must(f.SalvageFiles(ctx, id, nil, bind(target), nil)), []string{"/a/b (lost in the repository)"})
 	equal(t, len(describe(t, target)), 6)
 }

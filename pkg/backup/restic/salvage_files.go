@@ -16,23 +16,29 @@ var (
 	foundPathPattern   = lazy.Regexp(`"path":("(?:[^"\\]|\\.)*")`)
 )
 
-// SalvageFiles is like RestoreFiles, but omits each file that lacks a piece, and each directory whose list is lost.
-// It names them, also with an IncompleteError. No restored file has a gap.
-func (r *Repository) SalvageFiles(ctx context.Context, id string, m Mount, p Progress) (lost []string, _ error) {
+// SalvageFiles is like RestoreFiles, but writes zeros in place of the lost pieces of a file. It omits each file without
+// another piece, and each directory whose list is lost. It names all of that, also with an IncompleteError. recorded is
+// the result of PiecesIn. For a file with zeros, SalvageFiles adds a snapshot, for which it needs restic's exclusive lock.
+func (r *Repository) SalvageFiles(ctx context.Context, id string, recorded Pieces, m Mount, p Progress) (lost []string, _ error) {
 	l, err := r.findLoss(ctx, id, "/"+filesName)
 	if err != nil {
 		return nil, err
 	}
-	for omitted := slices.Concat(l.dirs, l.files); ; {
+	partial, err := r.writePartial(ctx, id, l, recorded, m)
+	if err != nil {
+		return nil, err
+	}
+	lost, omitted := partsOf(partial, l.files)
+	for omitted = slices.Concat(l.dirs, omitted); ; {
 		var blob string
-		c := command{args: []string{"--include-file=/dev/stdin"}, stdin: exclusions(omitted), onStderr: func(line string) {
+		c := command{args: []string{"--overwrite=if-changed", "--include-file=/dev/stdin"}, stdin: exclusions(omitted), onStderr: func(line string) {
 			if m := unknownBlobPattern().FindStringSubmatch(line); m != nil {
 				blob = m[1]
 			}
 		}}
 		err := r.restoreFiles(ctx, id, c, m, p)
 		if blob == "" {
-			return namesOf(omitted), err
+			return append(lost, namesOf(omitted)...), err
 		}
 		// findLoss names only the first of several equal directories, which a tree of hard links can have.
 		if omitted, err = r.addUsers(ctx, id, blob, omitted); err != nil {
@@ -41,15 +47,37 @@ func (r *Repository) SalvageFiles(ctx context.Context, id string, m Mount, p Pro
 	}
 }
 
+// partsOf names the lost ranges of the partial files under each of their hard links, and returns the other damaged paths.
+func partsOf(partial []*damagedFile, damaged []string) (names, others []string) {
+	byPath := map[string]*damagedFile{}
+	for _, f := range partial {
+		byPath[f.path] = f
+		for _, path := range f.links {
+			byPath[path] = f
+		}
+	}
+	for _, path := range damaged {
+		f := byPath[path]
+		if f == nil {
+			others = append(others, path)
+			continue
+		}
+		for _, part := range f.lost().Names(LostCause) {
+			names = append(names, shortPath(path)+", "+part)
+		}
+	}
+	return names, others
+}
+
 // addUsers appends the files that have a piece. It fails unless one of them is new.
 func (r *Repository) addUsers(ctx context.Context, id, blob string, paths []string) ([]string, error) {
 	known, isKnown := len(paths), map[string]bool{}
 	for _, path := range paths {
-		isKnown[string([]rune(path))] = true // JSON replaces the bytes that are not UTF-8
+		isKnown[asInJSON(path)] = true
 	}
 	compare := func(*output) error {
 		if len(paths) == known {
-			return fmt.Errorf("cannot find the file with the lost piece %.8s: fetch the other files with `tarn files get`", blob)
+			return fmt.Errorf("cannot find the file with the lost piece %.8s: choose another backup with --at", blob)
 		}
 		return nil
 	}
@@ -86,7 +114,12 @@ func exclusions(paths []string) []byte {
 
 func namesOf(paths []string) (names []string) {
 	for _, path := range paths {
-		names = append(names, shorten(strings.TrimPrefix(path, "/"+filesName))+" ("+LostCause+")")
+		names = append(names, shortPath(path)+" ("+LostCause+")")
 	}
 	return names
 }
+
+func shortPath(stored string) string { return shorten(strings.TrimPrefix(stored, "/"+filesName)) }
+
+// asInJSON replaces the bytes that are not UTF-8.
+func asInJSON(path string) string { return string([]rune(path)) }

@@ -63,7 +63,7 @@ func (d data) writeFiles(ctx context.Context, dataset string) (err error) {
 	if d.salvage == nil {
 		err = d.repository.RestoreFiles(ctx, d.backup.Data, mount, d.progress)
 	} else {
-		d.salvage.Lost, err = d.repository.SalvageFiles(ctx, d.backup.Data, mount, d.progress)
+		d.salvage.Lost, err = d.repository.SalvageFiles(ctx, d.backup.Data, d.salvage.Pieces, mount, d.progress)
 	}
 	missing := d.missing()
 	if incomplete, ok := errors.AsType[*restic.IncompleteError](err); ok {

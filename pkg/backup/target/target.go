@@ -41,7 +41,7 @@ type Repository interface {
 	ExtractBytes(ctx context.Context, id string, paths []string, dir string) (int64, error)
 	ListFiles(ctx context.Context, id, top string, recursive bool, visit func(*tar.Header) error) error
 	ReadFiles(ctx context.Context, id, top string, visit func(*tar.Header, io.Reader) error) error
-	SalvageFiles(ctx context.Context, id string, m restic.Mount, p restic.Progress) (lost []string, _ error)
+	SalvageFiles(ctx context.Context, id string, recorded restic.Pieces, m restic.Mount, p restic.Progress) (lost []string, _ error)
 	SalvageImage(ctx context.Context, id string, size int64, recorded restic.Pieces, to io.Writer) (gaps.List, error)
 	SalvageSegments(ctx context.Context, from segment.Stored, write func(offset int64, content io.Reader) error) (gaps.List, error)
 	PiecesIn(ctx context.Context, d restic.Damage) (restic.Pieces, error)

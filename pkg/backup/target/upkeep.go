@@ -95,7 +95,7 @@ func (t *Target) Verify(ctx context.Context, subset string, now time.Time, alone
 	var damaged []string
 	if damage.Text != "" {
 		var pieces restic.Pieces
-		if c.HasImages() {
+		if c.NeedsPieces() {
 			pieces, err = t.Repository.PiecesIn(ctx, damage)
 		}
 		v.AddPieces(pieces)

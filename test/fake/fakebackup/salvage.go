@@ -22,10 +22,13 @@ func (r *Repository) lostBytes(id string) (bytes int64) {
 	return bytes
 }
 
-// SalvageFiles implements target.Repository.
-func (r *Repository) SalvageFiles(ctx context.Context, id string, m restic.Mount, p restic.Progress) ([]string, error) {
+// SalvageFiles implements target.Repository. It requires the length of a lost piece.
+func (r *Repository) SalvageFiles(ctx context.Context, id string, recorded restic.Pieces, m restic.Mount, p restic.Progress) ([]string, error) {
 	if r.lostBytes(id) == 0 {
 		return nil, r.RestoreFiles(ctx, id, m, p)
+	}
+	if s, _ := r.Get(id); recorded[s.Content] == 0 {
+		return nil, fmt.Errorf("the length of the piece %q is unknown", s.Content)
 	}
 	return []string{"/data (" + restic.LostCause + ")"}, nil
 }
