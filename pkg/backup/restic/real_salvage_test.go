@@ -137,7 +137,7 @@ func TestSalvageOfFiles(t *testing.T) {
 	equal(t, describe(t, target), slices.DeleteFunc(describe(t, source), func(line string) bool { return len(line) > len(content) }))
 }
 
-// The lost pack has a small file, and two pieces of a large one with sound ones between them.
+// The lost packs have a directory, a small file, and two pieces of a large one with sound ones between them.
 func TestSalvageKeepsTheRestOfAFile(t *testing.T) {
 	const dir, name, size = "/a:b", "/a:b/\xff \"db\"*", 60 << 20
 	f, ctx, source, target := newFixture(t), t.Context(), t.TempDir(), t.TempDir()
@@ -147,9 +147,9 @@ func TestSalvageKeepsTheRestOfAFile(t *testing.T) {
 		return must(f.SaveFiles(ctx, bind(source), Parent{}, nil, nil)).ID
 	}
 	ok(t, errors.Join(os.Mkdir(source+dir, 0o750), os.WriteFile(source+name, nil, 0o640), os.Link(source+name, source+"/link"),
-		os.Chown(source+name, 70, 71), unix.Setxattr(source+name, "user.a", []byte("b"), 0)))
+		os.Chown(source+name, 70, 71), unix.Setxattr(source+name, "user.a", []byte("b"), 0), os.MkdirAll(source+"/old/x", 0o700)))
 	save()
-	old := f.files("data/*/*")
+	old := f.packsBySize()
 	content[4<<20]++
 	content[22<<20]++
 	ok(t, os.WriteFile(source+"/small", random(1000), 0o600))
@@ -157,9 +157,10 @@ func TestSalvageKeepsTheRestOfAFile(t *testing.T) {
 	for _, pack := range slices.DeleteFunc(f.packsBySize(), func(pack string) bool { return slices.Contains(old, pack) })[1:] {
 		ok(t, os.Remove(pack))
 	}
+	ok(t, os.Remove(old[0]))
 
 	lost := must(f.SalvageFiles(ctx, id, f.verify(), bind(target), nil))
-	equal(t, lost[len(lost)-1], "/small (lost in the repository)")
+	equal(t, lost[len(lost)-2:], []string{"/old (lost in the repository)", "/small (lost in the repository)"})
 	var ranges gaps.List
 	for _, text := range lost {
 		var first, last int64
@@ -167,7 +168,7 @@ func TestSalvageKeepsTheRestOfAFile(t *testing.T) {
 			ranges = append(ranges, gaps.Gap{Start: first, End: last + 1})
 		}
 	}
-	equal(t, []int{len(ranges), len(lost)}, []int{2, 5})
+	equal(t, []int{len(ranges), len(lost)}, []int{2, 6})
 	wantAround(t, must(os.ReadFile(target+name)), must(os.ReadFile(source+name)), ranges)
 	var got, want unix.Stat_t
 	ok(t, errors.Join(unix.Stat(target+name, &got), unix.Stat(source+name, &want)))
