@@ -31,3 +31,16 @@ func TestBlockCloningWarnsOnlyWhereItMisreads(t *testing.T) {
 		}
 	}
 }
+
+func TestBlockCloningIsHarmlessWithoutTheFeature(t *testing.T) {
+	for _, c := range []struct {
+		state, feature string
+		warns          bool
+	}{{"ONLINE", "disabled", false}, {"ONLINE", "enabled", true}, {"ONLINE", "active", true}, {"SUSPENDED", "disabled", true}} {
+		host := files{"sys/module/zfs/version": "2.3.6-1\n", "proc/spl/kstat/zfs/tank/state": c.state + "\n"}
+		checker := newTestChecker(t, host, tools{"zpool get -H -p -o value feature@block_cloning tank": {out: c.feature + "\n"}})
+		if list := collect(t, checker.blockCloning); (len(list) > 0) != c.warns {
+			t.Errorf("%+v: got %+v", c, list)
+		}
+	}
+}

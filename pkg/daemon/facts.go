@@ -27,6 +27,7 @@ func (d *daemon) watchFacts(background context.Context) error {
 	}
 	client.UseModule()
 	d.watchDamage(background, client)
+	d.watchCloning(background, client)
 	return d.watchRisks(background, client)
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/status"
-	"github.com/tarn-csi/tarn/pkg/zfs/cloning"
 )
 
 // completeSources adds the sources of problems that belong to no single service. No view may read the
@@ -19,7 +18,6 @@ func (d *daemon) completeSources() {
 	s.Ready = readyOrStandby(d.volumes, d.identity.Ready)
 	if d.cfg.HasPools() {
 		s.Standby.Host, s.Standby.Pools, s.Standby.Interval, s.Standby.LacksHost = standby.Host, standby.Pools, standby.Interval, d.cfg.Origin.LacksStandbyHost
-		s.Cloning = func() cloning.Risk { return cloning.Assess(os.DirFS("/")) }
 	}
 	if d.tlsFiles != nil {
 		s.Certificate = func() (c status.Certificate) {

@@ -240,6 +240,7 @@ var table = []row{
 	{"ServerUnavailable", critical, "cable server unavailable", ofHost, ofVolume("ServerUnavailable", volume.Inaccessible).change},
 	{"BlockCloningUnsafe", warning, "block cloning unsafe", ofHost, clonesUnsafely(volume.NFS, "worker-a")},
 	{"", "good", "healthy", ofHost, clonesUnsafely(volume.NFS)},
+	{"", "good", "healthy", ofHost, func(s *state) { clonesUnsafely(volume.NFS, "worker-a")(s); s.cloning.SparedPools = []string{"tank"} }},
 	{"", "good", "healthy", ofHost, clonesUnsafely(volume.ISCSI, "worker-a")},
 	{"ExportUnwanted", warning, "2 cable exports left over", ofHost, func(s *state) { s.reconciled.Unwanted["cable"] = 2 }},
 	{"LastCheckFailed", warning, "last check failed", ofHost, func(s *state) { s.reconciled.Err = errCause }},

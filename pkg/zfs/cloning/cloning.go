@@ -16,8 +16,18 @@ import (
 // Subject names the risk in `tarn check` and among the problems.
 const Subject = "block cloning"
 
+// Feature is the property of a ZFS pool that has the value Disabled if the pool cannot clone; see zpool-features(7).
+const Feature, Disabled = "feature@block_cloning", "disabled"
+
 // Risk describes the fault. It is zero on a safe host.
-type Risk struct{ Message, Advice string }
+type Risk struct {
+	Message, Advice string
+	// SparedPools has the names of Tarn's pools that are known to lack the Feature. Assess leaves it empty.
+	SparedPools []string
+}
+
+// Exists reports whether the host misreads clones in a pool that has the Feature.
+func (r Risk) Exists() bool { return r.Message != "" }
 
 // Assess reads the state of the ZFS module below a root directory. A host without the module is safe.
 func Assess(root fs.FS) Risk {
