@@ -15,14 +15,23 @@ type Pressure struct {
 	IsLow bool
 	// FreeBytes includes the bytes that ZFS is still freeing.
 	FreeBytes int64
-	// WantedBytes is zero above the floor. Otherwise it is the space that would restore twice the floor.
+	// WantedBytes is zero above the critical level. Otherwise it is the space that would exceed that level by the floor.
 	WantedBytes int64
 }
 
-// IsCritical reports whether the pool is below its floor, although the trash has yielded.
+// IsCritical reports whether the pool is below its critical level, although the trash has yielded.
 func (p Pressure) IsCritical() bool { return p.WantedBytes > 0 }
 
-// Pressure first lets the trash of a pool below its floor evict. It runs no command if the pool clearly has its headroom.
+// criticalLevel returns the floor, or twice the floor if the trash has an only copy. Tarn then gives its own space
+// back before the trash evicts that copy.
+func (g *Guard) criticalLevel(p *pool.Pool, s Space) int64 {
+	if g.trash.NeedsFloor(p) {
+		return s.bottom()
+	}
+	return s.floor()
+}
+
+// Pressure first lets the trash of a pool below its critical level evict. It runs no command if the pool clearly has its headroom.
 func (g *Guard) Pressure(ctx context.Context, p *pool.Pool) (Pressure, error) {
 	if isServed := p.Err() == nil; !isServed || g.HasHeadroom(ctx, p) {
 		return Pressure{}, nil
@@ -31,7 +40,7 @@ func (g *Guard) Pressure(ctx context.Context, p *pool.Pool) (Pressure, error) {
 		return op.Get(ctx, g.runner(), func(ctx context.Context) (Space, error) { return g.Measure(ctx, p) })
 	}
 	s, err := measure()
-	if err == nil && s.BelowFloor() > 0 {
+	if err == nil && s.expected() < g.criticalLevel(p, s) {
 		if err = g.evictAround(ctx, p); err == nil {
 			s, err = measure()
 		}
@@ -41,8 +50,8 @@ func (g *Guard) Pressure(ctx context.Context, p *pool.Pool) (Pressure, error) {
 	}
 	pressure := Pressure{IsLow: s.BelowHeadroom() > 0, FreeBytes: max(0, s.expected())}
 	// A job or a backup that pauses the evictions is about to give its own space back.
-	if s.BelowFloor() > 0 && !g.AreEvictionsPaused(p) {
-		pressure.WantedBytes = s.bottom() - s.expected()
+	if level := g.criticalLevel(p, s); s.expected() < level && !g.AreEvictionsPaused(p) {
+		pressure.WantedBytes = level + s.floor() - s.expected()
 	}
 	return pressure, nil
 }

@@ -136,21 +136,26 @@ func (g *Guard) spareFor(ctx context.Context, req SnapshotRequest, dataset strin
 		spare = g.snapshotAllowance(p, s, 0)
 	case ForStandby:
 		s, err = g.readParent(ctx, p)
-		spare = max(s.available-s.bottom(), s.available/4)
+		spare = max(s.available-s.bottom(), g.leastAllowance(p, s, 0))
 	case ForRescue:
 		spare = math.MaxInt64
 	}
 	return s.expected(), spare, err
 }
 
-// snapshotAllowance has no bottom, because the volumes of a full pool still need their backups. It only keeps a
-// snapshot from taking the pool to the level at which the trash evicts a volume with rebind or its snapshot.
+// snapshotAllowance has no bottom, because the volumes of a full pool still need their backups.
 func (g *Guard) snapshotAllowance(p *pool.Pool, s Space, heldBytes int64) int64 {
+	return max(s.allowance(heldBytes), g.leastAllowance(p, s, heldBytes))
+}
+
+// leastAllowance returns the quarter of the free space that snapshots get even in a crowded pool. It only keeps
+// them from taking the pool to the level at which the trash evicts a volume with rebind or its snapshot.
+func (g *Guard) leastAllowance(p *pool.Pool, s Space, heldBytes int64) int64 {
 	free := s.available + heldBytes
 	if free > s.floor() && (g.trash.NeedsFloor(p) || slices.ContainsFunc(g.sharing(p.Parent), g.hasTrash)) {
 		free -= s.floor()
 	}
-	return max(s.allowance(heldBytes), free/4)
+	return free / 4
 }
 
 // Shortage returns the reason why a dataset is refused, or nil.
