@@ -183,15 +183,16 @@ func TestOnlyUsefulSnapshotsAreShed(t *testing.T) {
 		kept           []string
 	}{
 		"above the floor":             {low, true, false, []string{"large", "small", "thick"}},
-		"less than the free space":    {room.Pressure{IsLow: true, FreeBytes: 9 * mib, WantedBytes: mib}, true, false, []string{"large", "small", "thick"}},
+		"less than the free space":    {room.Pressure{IsLow: true, FreeBytes: 10 * mib, WantedBytes: mib}, true, false, []string{"large", "small", "thick"}},
 		"the largest suffices":        {room.Pressure{IsLow: true, WantedBytes: 3 * mib}, true, false, []string{"small", "thick"}},
-		"a round is expected":         {critical, false, false, []string{"thick"}},
+		"thin volumes suffice":        {room.Pressure{IsLow: true, WantedBytes: 9 * mib / 2}, false, false, []string{"thick"}},
+		"a round is expected":         {critical, false, false, nil},
 		"no round is expected":        {critical, true, false, nil},
 		"each volume has its reserve": {critical, true, true, []string{"large", "small", "thick"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, _ := newFakeHosts(t)
-			for name, count := range map[string]int{"large": 4, "small": 1, "thick": 1} {
+			for name, count := range map[string]int{"large": 4, "small": 1, "thick": 2} {
 				a.create(name)
 				if a.write(name, strings.Repeat(noise(), count)); name == "thick" || c.noThin {
 					a.set(name, fmt.Sprint("refreservation=", 8*mib))

@@ -32,8 +32,8 @@ type ZFS interface {
 // Choose returns the volumes whose snapshots must go, largest first. It returns none unless they would at least double
 // the free space, because a pool can stay below its floor for other reasons.
 //
-// The snapshot of a thick volume does not grow, and the next round needs its space again. It therefore goes only if
-// no round is expected, and if a thin volume depends on the free space.
+// The snapshot of a thick volume goes only if a thin volume depends on the free space. If a round is expected, it goes
+// last, because rounds then omit that volume until the pool has room for its snapshot again.
 func Choose(tree manifest.Tree, pressure room.Pressure, expectsRound bool) (chosen manifest.Tree) {
 	isThick := func(e *manifest.Entry) bool { return e.Bytes("refreservation") > 0 }
 	isTombstone := func(e *manifest.Entry) bool { return strings.HasPrefix(e.Path, ".") }
@@ -41,7 +41,7 @@ func Choose(tree manifest.Tree, pressure room.Pressure, expectsRound bool) (chos
 	var candidates manifest.Tree
 	var heldBytes int64
 	for _, e := range tree.Volumes() {
-		if mayGo := !isThick(e) || hasThin && !expectsRound; mayGo && e.RoundBytes() >= minHeldBytes {
+		if mayGo := !isThick(e) || hasThin; mayGo && e.RoundBytes() >= minHeldBytes {
 			candidates, heldBytes = append(candidates, e), heldBytes+e.RoundBytes()
 		}
 	}
@@ -49,6 +49,11 @@ func Choose(tree manifest.Tree, pressure room.Pressure, expectsRound bool) (chos
 		return nil
 	}
 	slices.SortStableFunc(candidates, func(a, b *manifest.Entry) int { return cmp.Compare(b.RoundBytes(), a.RoundBytes()) })
+	if expectsRound {
+		isThin := func(e *manifest.Entry) bool { return !isThick(e) }
+		thin := slices.DeleteFunc(slices.Clone(candidates), isThick)
+		candidates = slices.Concat(thin, slices.DeleteFunc(candidates, isThin))
+	}
 	missingBytes := pressure.WantedBytes
 	for _, e := range candidates {
 		if missingBytes > 0 {
