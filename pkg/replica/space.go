@@ -32,8 +32,8 @@ func (p *Pool) watchSpace(ctx context.Context) {
 	})
 }
 
-// CheckSpace replaces snapshots of rounds by bookmarks if the room.Pressure of an active pool is
-// critical. It interrupts a round for that, but never a migration. Its calls must not overlap.
+// CheckSpace replaces snapshots of rounds by bookmarks if an active pool needs their space: see
+// shed.Choose. It interrupts a round for that, but never a migration. Its calls must not overlap.
 func (p *Pool) CheckSpace(ctx context.Context) error {
 	if !p.hasRounds.Load() || p.migrations.Load() > 0 {
 		return nil

@@ -25,6 +25,7 @@ const (
 
 var (
 	low      = room.Pressure{IsLow: true, FreeBytes: 1 << 30}
+	early    = room.Pressure{IsLow: true, EarlyBytes: 1 << 40}
 	critical = room.Pressure{IsLow: true, WantedBytes: 1 << 40}
 )
 
@@ -183,16 +184,18 @@ func TestOnlyUsefulSnapshotsAreShed(t *testing.T) {
 		kept           []string
 	}{
 		"above the floor":             {low, true, false, []string{"large", "small", "thick"}},
-		"less than the free space":    {room.Pressure{IsLow: true, FreeBytes: 10 * mib, WantedBytes: mib}, true, false, []string{"large", "small", "thick"}},
+		"early without a standby":     {early, true, false, []string{"thick"}},
+		"early with a standby":        {early, false, false, []string{"large", "small", "thick"}},
+		"less than the free space":    {room.Pressure{IsLow: true, FreeBytes: 11 * mib, WantedBytes: mib}, true, false, []string{"large", "small", "thick"}},
 		"the largest suffices":        {room.Pressure{IsLow: true, WantedBytes: 3 * mib}, true, false, []string{"small", "thick"}},
-		"thin volumes suffice":        {room.Pressure{IsLow: true, WantedBytes: 9 * mib / 2}, false, false, []string{"thick"}},
+		"thin volumes suffice":        {room.Pressure{IsLow: true, WantedBytes: 11 * mib / 2}, false, false, []string{"thick"}},
 		"a round is expected":         {critical, false, false, nil},
 		"no round is expected":        {critical, true, false, nil},
 		"each volume has its reserve": {critical, true, true, []string{"large", "small", "thick"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, _ := newFakeHosts(t)
-			for name, count := range map[string]int{"large": 4, "small": 1, "thick": 2} {
+			for name, count := range map[string]int{"large": 5, "small": 1, "thick": 2} {
 				a.create(name)
 				if a.write(name, strings.Repeat(noise(), count)); name == "thick" || c.noThin {
 					a.set(name, fmt.Sprint("refreservation=", 8*mib))
@@ -220,6 +223,17 @@ func TestBookmarksPrecedeAFullPool(t *testing.T) {
 	b.start()
 	a.sync()
 	a.wantStreams(0, 1, 0)
+}
+
+func TestEarlyPressureEndsThePauseBetweenListings(t *testing.T) {
+	a, _ := newFakeHosts(t)
+	a.create("share")
+	a.outgrow("share")
+	a.loseStandby()
+	a.must(a.checkSpace(room.Pressure{IsLow: true}))
+	a.wantRoundSnapshots("share")
+	a.must(a.checkSpace(early))
+	a.wantRoundSnapshots()
 }
 
 func TestFullPoolGivesUpOneBookmarkForTheOthers(t *testing.T) {

@@ -17,6 +17,9 @@ type Pressure struct {
 	FreeBytes int64
 	// WantedBytes is zero above the critical level. Otherwise it is the space that would exceed that level by the floor.
 	WantedBytes int64
+	// EarlyBytes is zero above half of the headroom. Otherwise it is the space that would restore the headroom. It is for a
+	// taker that keeps growing, because a busy pod can write the floor of a small pool between two checks.
+	EarlyBytes int64
 }
 
 // IsCritical reports whether the pool is below its critical level, although the trash has yielded.
@@ -50,8 +53,14 @@ func (g *Guard) Pressure(ctx context.Context, p *pool.Pool) (Pressure, error) {
 	}
 	pressure := Pressure{IsLow: s.BelowHeadroom() > 0, FreeBytes: max(0, s.expected())}
 	// A job or a backup that pauses the evictions is about to give its own space back.
-	if level := g.criticalLevel(p, s); s.expected() < level && !g.AreEvictionsPaused(p) {
+	if g.AreEvictionsPaused(p) {
+		return pressure, nil
+	}
+	if level := g.criticalLevel(p, s); s.expected() < level {
 		pressure.WantedBytes = level + s.floor() - s.expected()
+	}
+	if s.expected() < s.jobLimit() {
+		pressure.EarlyBytes = s.BelowHeadroom()
 	}
 	return pressure, nil
 }

@@ -28,6 +28,16 @@ func TestPressureComesBeforeTheEvictionOfAVolumeWithRebind(t *testing.T) {
 	}
 }
 
+func TestEarlyPressureBeginsAtHalfOfTheHeadroom(t *testing.T) {
+	for free, early := range map[int64]int64{55 * mib: 0, 45 * mib: 55 * mib} {
+		h := newHost(t, free)
+		pressure, err := h.Room().Pressure(t.Context(), h.tank())
+		if rig.Must(t, err); pressure.IsCritical() || (pressure.EarlyBytes+mib/2)/mib != early/mib {
+			t.Errorf("with %d MiB free: got %+v", free/mib, pressure)
+		}
+	}
+}
+
 func TestSnapshotsLeaveTheFloorToAVolumeWithRebind(t *testing.T) {
 	h := newHost(t, 500*mib)
 	h.Fill(rig.With(rig.KeptFor7d(rig.OwnedBy("data", "shop", "pvc-1")), "rebind", "true"), 300*mib)

@@ -26,7 +26,8 @@ func (p Pace) IsDue(now room.Pressure) bool {
 		pause = criticalPause
 	}
 	hasShrunk := now.FreeBytes < p.last.FreeBytes*3/4
-	return time.Since(p.listed) >= pause || hasShrunk || now.IsCritical() && !p.last.IsCritical()
+	hasNewLevel := now.IsCritical() && !p.last.IsCritical() || now.EarlyBytes > 0 && p.last.EarlyBytes == 0
+	return time.Since(p.listed) >= pause || hasShrunk || hasNewLevel
 }
 
 // Note records a listing that has freed nothing.

@@ -32,8 +32,9 @@ type ZFS interface {
 // Choose returns the volumes whose snapshots must go, largest first. It returns none unless they would at least double
 // the free space, because a pool can stay below its floor for other reasons.
 //
-// The snapshot of a thick volume goes only if a thin volume depends on the free space. If a round is expected, it goes
-// last, because rounds then omit that volume until the pool has room for its snapshot again.
+// If no round is expected, the snapshots of thin volumes keep growing, and go early. That of a thick volume does not
+// grow, so it goes only under critical pressure, and if a thin volume depends on the free space. If a round is expected, it
+// goes last, because rounds then omit that volume until the pool has room for its snapshot again.
 func Choose(tree manifest.Tree, pressure room.Pressure, expectsRound bool) (chosen manifest.Tree) {
 	isThick := func(e *manifest.Entry) bool { return e.Bytes("refreservation") > 0 }
 	isTombstone := func(e *manifest.Entry) bool { return strings.HasPrefix(e.Path, ".") }
@@ -41,7 +42,7 @@ func Choose(tree manifest.Tree, pressure room.Pressure, expectsRound bool) (chos
 	var candidates manifest.Tree
 	var heldBytes int64
 	for _, e := range tree.Volumes() {
-		if mayGo := !isThick(e) || hasThin; mayGo && e.RoundBytes() >= minHeldBytes {
+		if mayGo := !isThick(e) || hasThin && pressure.IsCritical(); mayGo && e.RoundBytes() >= minHeldBytes {
 			candidates, heldBytes = append(candidates, e), heldBytes+e.RoundBytes()
 		}
 	}
@@ -55,6 +56,9 @@ func Choose(tree manifest.Tree, pressure room.Pressure, expectsRound bool) (chos
 		candidates = slices.Concat(thin, slices.DeleteFunc(candidates, isThin))
 	}
 	missingBytes := pressure.WantedBytes
+	if !pressure.IsCritical() && !expectsRound {
+		missingBytes = pressure.EarlyBytes
+	}
 	for _, e := range candidates {
 		if missingBytes > 0 {
 			chosen, missingBytes = append(chosen, e), missingBytes-e.RoundBytes()
