@@ -73,6 +73,7 @@ func (e *Enroller) Run(ctx context.Context) {
 			r, err := ask(ctx, e.Dir, e.Node, fmt.Sprintf("%s?role=%s&key=%x&repeated=%t", certificatePath, e.Role, publicKey, !enrolled.IsZero()))
 			return r.Identity, err
 		})
+		stamp = nil // Enroll reports a refusal until it succeeds, even if the earlier stamp returns
 		if isNew := once.IsNewError("enroll", err); err == nil {
 			stamp, enrolled = published, time.Now()
 			e.hasEnrolled.Store(true)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
 )
 
 // echo is an Authority that returns its arguments, and has removed the node stolen.
@@ -73,6 +74,29 @@ func TestAPodEnrollsAgainAfterAFailureOrANewStamp(t *testing.T) {
 	}}
 	if e.Run(ctx); !slices.Equal(got, []string{`"node worker-1 k false"`, `"node worker-1 k false"`, `"node worker-1 k true"`}) {
 		t.Errorf("the pod got %q", got)
+	}
+}
+
+// A restore of etcd brings a refused CA, and the newest keys then bring the pod's own stamp back. Only a success ends the
+// pod's report of that refusal.
+func TestAPodEnrollsAgainIfItsStampReturnsAfterAFailure(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	stamp, calls := &fstest.MapFile{Data: []byte("newer")}, 0
+	e := Enroller{Dir: fstest.MapFS{stampFile: stamp}, Log: quiet.Logger(), Enroll: func(func([]byte) ([]byte, error)) error {
+		switch calls++; calls {
+		case 1:
+			stamp.Data = []byte("older")
+		case 2:
+			stamp.Data = []byte("newer")
+			return errors.New("the CA was replaced")
+		default:
+			cancel()
+		}
+		return nil
+	}}
+	if e.Run(ctx); calls != 3 {
+		t.Errorf("the pod has enrolled %d times, want 3", calls)
 	}
 }
 
