@@ -53,7 +53,7 @@ The exit status is 1 if a pool or a wrapped key cannot be read.`,
 		}
 		kept, err := keyexport.Update(c.Context(), path, list, time.Now())
 		if err == nil {
-			if err := keysave.RecordExport(cfg.StateDir, list, time.Now()); err != nil {
+			if err := keysave.RecordExport(cfg.StateDir, list, unreadable == nil, time.Now()); err != nil {
 				c.PrintErrln("warning: cannot record which keys are exported, so Tarn cannot report their changes:", err)
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s has %d current and %d earlier entries. Keep a copy outside this host.\n", path, len(list), kept)

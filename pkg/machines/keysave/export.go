@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"time"
 
@@ -24,9 +25,17 @@ func lastExportFile(stateDir string) string { return filepath.Join(stateDir, "la
 
 func digest(keyRecord string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(keyRecord))) }
 
-// RecordExport stores which keys an export has, for CheckExport.
-func RecordExport(stateDir string, exported []keyring.Backup, now time.Time) error {
+// RecordExport stores which keys an export has, for CheckExport. An export that could not read all pools and keys
+// keeps the record of the other volumes, because the file has only their earlier keys.
+func RecordExport(stateDir string, exported []keyring.Backup, isComplete bool, now time.Time) error {
 	last := lastExport{Time: now.UTC(), Keys: map[string]string{}}
+	if !isComplete {
+		var earlier lastExport
+		if _, err := atomicfile.ReadRecord(lastExportFile(stateDir), &earlier); err != nil && !atomicfile.IsDamaged(err) {
+			return err
+		}
+		maps.Copy(last.Keys, earlier.Keys)
+	}
 	for _, b := range exported {
 		last.Keys[b.UUID] = digest(b.Properties[volume.PropKey])
 	}

@@ -14,7 +14,7 @@ func TestAChangedWrappedKeyIsReportedUntilTheNextExport(t *testing.T) {
 	export := func() {
 		list, err := h.Keys().Export(t.Context())
 		rig.Must(t, err)
-		rig.Must(t, RecordExport(dir, list, time.Now()))
+		rig.Must(t, RecordExport(dir, list, true, time.Now()))
 	}
 	want := func(text string) {
 		t.Helper()
@@ -30,6 +30,8 @@ func TestAChangedWrappedKeyIsReportedUntilTheNextExport(t *testing.T) {
 	h.MustCreate(rig.Encrypted("new", "nfs"))
 	want("")
 	h.WantKeyAction(keyring.Rekey, "tank/other", "rekeyed")
+	want("the wrapped keys of tank/other have changed")
+	rig.Must(t, RecordExport(dir, nil, false, time.Now())) // the pool was not imported
 	want("the wrapped keys of tank/other have changed")
 	export()
 	want("")
