@@ -19,7 +19,7 @@ func wantUnsaved(t *testing.T, w *keysave.Watcher, want string) {
 	t.Helper()
 	got := ""
 	if unsaved, _ := w.Check(t.Context()); unsaved != nil {
-		_, got, _ = strings.Cut(strings.TrimSuffix(unsaved.Error(), ": run `tarn keys save`"), "which lacks ")
+		_, got, _ = strings.Cut(strings.TrimSuffix(unsaved.Error(), ": run `tarn keys save` into a new file, and keep the earlier one"), "which lacks ")
 	}
 	if got != want {
 		t.Fatalf("the unsaved keys are %q, want %q", got, want)

@@ -90,7 +90,8 @@ func (s Save) After(earlier *Save) *Save {
 	return &s
 }
 
-// Check returns an error that names the present keys that the save lacks.
+// Check returns an error that names the present keys that the save lacks. A new key can stand in for a lost one,
+// whose last copy is then in the earlier file.
 func (s Save) Check(present Keys) error {
 	var unsaved []string
 	for digest, description := range present {
@@ -102,5 +103,6 @@ func (s Save) Check(present Keys) error {
 		return nil
 	}
 	slices.Sort(unsaved)
-	return fmt.Errorf("keys have changed since the save of %s, which lacks %s: run `tarn keys save`", s.Time.UTC().Format(time.RFC3339), volume.ShortList(slices.Compact(unsaved)))
+	return fmt.Errorf("keys have changed since the save of %s, which lacks %s: run `tarn keys save` into a new file, and keep the earlier one",
+		s.Time.UTC().Format(time.RFC3339), volume.ShortList(slices.Compact(unsaved)))
 }
