@@ -20,15 +20,23 @@ func (c *call) takeFile(fallback string) string {
 	return file
 }
 
-// checkNew fails early for a file that writeNew would refuse.
+// checkNew fails early for a file that writeNew could not create.
 func checkNew(file string) error {
-	switch _, err := os.Lstat(file); {
-	case file == standardStream, errors.Is(err, fs.ErrNotExist):
+	if file == standardStream {
 		return nil
-	case err != nil:
-		return err
 	}
-	return fmt.Errorf("%s already exists: name a new file", file)
+	f, err := createPrivate(file)
+	if errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("%s already exists: name a new file", file)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot create the file: %w", err)
+	}
+	return errors.Join(f.Close(), os.Remove(file))
+}
+
+func createPrivate(file string) (*os.File, error) {
+	return os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 }
 
 // writeNew writes a private file. It never overwrites a file, and removes an incomplete one.
@@ -37,7 +45,7 @@ func (c *call) writeNew(file string, content []byte) error {
 		_, err := os.Stdout.Write(content)
 		return err
 	}
-	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := createPrivate(file)
 	if err != nil {
 		return err
 	}
