@@ -34,7 +34,7 @@ func endGroup(pgid int) {
 		time.Sleep(pause)
 		// Skip the slow /proc scan during the first iterations. Usually init reaps the killed
 		// processes quickly, and the loop ends without a scan.
-		lives := pause < scanPause || isGroupAlive(pgid)
+		lives := pause < scanPause || isGroupAlive("/proc", pgid)
 		reap(pgid)
 		if !lives {
 			return
@@ -56,14 +56,14 @@ func reap(pgid int) {
 
 // isGroupAlive reports whether a process group has a live member. It ignores zombies,
 // because they use no resources and might never disappear.
-func isGroupAlive(pgid int) bool {
-	processes, _ := os.ReadDir("/proc")
+func isGroupAlive(procDir string, pgid int) bool {
+	processes, _ := os.ReadDir(procDir)
 	for _, p := range processes {
 		// Reading stat waits for a process that hangs in execve (do_task_stat in fs/proc/array.c), so skip other groups first.
 		if !isInGroup(p.Name(), pgid) {
 			continue
 		}
-		raw, err := os.ReadFile("/proc/" + p.Name() + "/stat")
+		raw, err := os.ReadFile(procDir + "/" + p.Name() + "/stat")
 		if err != nil {
 			continue // the process has exited
 		}

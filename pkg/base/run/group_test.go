@@ -2,7 +2,10 @@ package run
 
 import (
 	"errors"
+	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -10,13 +13,27 @@ import (
 )
 
 func TestIsGroupAlive(t *testing.T) {
-	if !isGroupAlive(syscall.Getpgrp()) {
+	if !isGroupAlive("/proc", syscall.Getpgrp()) {
 		t.Error("the group of this process is dead")
 	}
-	if isGroupAlive(1 << 30) {
+	if isGroupAlive("/proc", 1<<30) {
 		t.Error("a group that cannot exist lives")
 	}
 	endGroup(1 << 30) // must return for a group that does not exist
+}
+
+// Reading the stat of an unrelated process can hang. This one would pass for a member if it were read.
+func TestIsGroupAliveReadsNoStatOfAnotherGroup(t *testing.T) {
+	const pgid = 1 << 30
+	procDir := t.TempDir()
+	process := filepath.Join(procDir, strconv.Itoa(os.Getpid()))
+	stat := fmt.Appendf(nil, "%d (backup) D 1 %d", os.Getpid(), pgid)
+	if err := errors.Join(os.Mkdir(process, 0o700), os.WriteFile(process+"/stat", stat, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if isGroupAlive(procDir, pgid) {
+		t.Error("the stat of a process in another group was read")
+	}
 }
 
 // As PID 1 in a container, the driver inherits the children of killed processes.
@@ -56,7 +73,7 @@ func TestEndGroupDoesNotWaitForAZombie(t *testing.T) {
 		t.Fatal(err)
 	}
 	endGroup(group)
-	if isGroupAlive(group) {
+	if isGroupAlive("/proc", group) {
 		t.Error("the group lives")
 	}
 }
