@@ -16,8 +16,8 @@ func NewZvols(r Runner) Zvols { return Zvols{New(r)} }
 
 // Users describes the kernel targets, stacked devices, mounts or processes that use a zvol. The error
 // matches fs.ErrNotExist if the zvol has no device.
-func (z Zvols) Users(dataset string) ([]string, error) {
-	d, err := zvoldev.Open(context.Background(), dataset)
+func (z Zvols) Users(ctx context.Context, dataset string) ([]string, error) {
+	d, err := zvoldev.Open(ctx, dataset)
 	if err != nil {
 		return nil, err
 	}

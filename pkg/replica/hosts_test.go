@@ -143,7 +143,9 @@ func (h *host) ReleaseDevice(context.Context, string) error {
 	return nil
 }
 
-func (h *host) Users(string) ([]string, error) { return []string{"device md127"}, nil }
+func (h *host) Users(context.Context, string) ([]string, error) {
+	return []string{"device md127"}, nil
+}
 
 func (h *host) fake() *fakestream.Pool { return h.storage.(*fakestream.Pool) }
 

@@ -3,6 +3,7 @@
 package cases
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path"
@@ -73,8 +74,13 @@ func TestTheUsersOfAZvolNeedNoLink(t *testing.T) {
 	if left := realhost.Sh(t, "dmsetup", "ls"); strings.Contains(left, "users-wanted") || !strings.Contains(left, "users-other") {
 		t.Errorf("these logical volumes are left: %s", left)
 	}
-	if users := must[[]string](t, "Users")(zvols.Users(other.dataset())); len(users) != 1 {
+	if users := must[[]string](t, "Users")(zvols.Users(t.Context(), other.dataset())); len(users) != 1 {
 		t.Errorf("the users are %q", users)
+	}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := zvols.Users(ended, other.dataset()+"-absent"); !errors.Is(err, context.Canceled) {
+		t.Errorf("the search has outlasted its call: %v", err)
 	}
 	wanted.remove()
 	other.remove()

@@ -50,7 +50,7 @@ type Request struct {
 // Devices inspects the zvol devices of this host.
 type Devices interface {
 	// Users returns a description of everything that has opened a zvol exclusively.
-	Users(dataset string) ([]string, error)
+	Users(ctx context.Context, dataset string) ([]string, error)
 	// Filesystem inspects the content of a zvol. fsType is the filesystem type, or "" if no
 	// filesystem is recognized. The second result describes the content for use in messages.
 	Filesystem(ctx context.Context, dataset string) (fsType, what string, err error)

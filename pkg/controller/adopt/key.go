@@ -159,7 +159,7 @@ func (a *adoption) waitForDevice(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, pool.BusyTimeout)
 	defer cancel()
 	for range zfs.BusyBackoff.Attempts(ctx) {
-		if _, err := a.ad.cfg.Devices.Users(a.dataset.Name); err == nil {
+		if _, err := a.ad.cfg.Devices.Users(ctx, a.dataset.Name); err == nil {
 			return
 		}
 	}

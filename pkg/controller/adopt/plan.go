@@ -133,7 +133,7 @@ func (a *adoption) planZvol(ctx context.Context, uuid string) (marks, native []z
 	if a.request.SizeBytes != 0 && a.request.SizeBytes != bytes {
 		return nil, nil, fault.New(fault.Invalid, "cannot resize during adoption: a zvol keeps its size of %s; omit --size and expand the volume later", volume.Size(bytes))
 	}
-	users, err := a.ad.cfg.Devices.Users(d.Name)
+	users, err := a.ad.cfg.Devices.Users(ctx, d.Name)
 	if err != nil {
 		return nil, nil, fault.New(fault.Precondition, "%s cannot be adopted: cannot inspect its device (%w): check that volmode is not none", d.Name, err)
 	}

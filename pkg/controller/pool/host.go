@@ -27,7 +27,7 @@ type Host interface {
 	// If the zvol is still in use afterwards, the error names its users.
 	ReleaseDevice(ctx context.Context, dataset string) error
 	// Users describes the targets, mounts and processes of this host that use a zvol's device.
-	Users(dataset string) ([]string, error)
+	Users(ctx context.Context, dataset string) ([]string, error)
 	// BlankBytes returns the value of logicalreferenced that a zvol had before its first write.
 	BlankBytes(ctx context.Context, zvol zfs.Dataset) (int64, error)
 	// LooksEmpty reports whether a dataset holds no data.

@@ -147,7 +147,7 @@ func (rv *Reverter) releaseDevice(ctx context.Context, r *record.Volume) error {
 			break
 		}
 		var users []string
-		users, err = rv.cfg.Host.Users(r.Dataset.Name)
+		users, err = rv.cfg.Host.Users(ctx, r.Dataset.Name)
 		if len(users) > 0 {
 			err = errors.New("stop " + strings.Join(users, " and "))
 		} else if err == nil || errors.Is(err, fs.ErrNotExist) {

@@ -70,7 +70,7 @@ type Keys interface {
 // Devices is the part of blockdev.Zvols that a copy needs.
 type Devices interface {
 	ReleaseDevice(ctx context.Context, dataset string) error
-	Users(dataset string) ([]string, error)
+	Users(ctx context.Context, dataset string) ([]string, error)
 }
 
 // Copy is the parent dataset of a standby. Only calls of Round.Receive for different volumes may overlap.

@@ -129,7 +129,7 @@ func (c Copy) destroy(ctx context.Context, e *manifest.Entry) error {
 	}
 	if err != nil && e.Type() == zfs.Volume {
 		for _, dataset := range []string{name, e.Name} {
-			if users, unknown := c.Devices.Users(dataset); unknown == nil && len(users) > 0 {
+			if users, unknown := c.Devices.Users(ctx, dataset); unknown == nil && len(users) > 0 {
 				return fmt.Errorf("%s uses the disk: stop that use", strings.Join(users, ", "))
 			}
 		}

@@ -61,8 +61,8 @@ type Mover struct {
 	Saver       oldtarget.Saver
 	// Users describes the processes and the additional mounts that use a dataset.
 	Users func(dataset string) ([]string, error)
-	// DeviceUsers describes the targets and devices that hold a block device.
-	DeviceUsers func(device string) ([]string, error)
+	// DeviceUsers describes the targets and devices that hold a zvol.
+	DeviceUsers func(ctx context.Context, dataset string) ([]string, error)
 
 	Configfs     configfs.FS
 	ConfigfsLock *configfs.Lock

@@ -219,7 +219,7 @@ func (h *host) mover() *mover.Mover {
 			IsTarnTarget: func(name string) bool { return strings.HasPrefix(name, h.Naming.BaseIQN()) }, IsTarnBackstore: lio.IsBackstoreName,
 		},
 		Users:       func(string) ([]string, error) { return h.users, nil },
-		DeviceUsers: func(string) ([]string, error) { return slices.Clone(h.deviceUsers), nil },
+		DeviceUsers: func(context.Context, string) ([]string, error) { return slices.Clone(h.deviceUsers), nil },
 		Configfs:    h.configfs, ConfigfsLock: configfs.NewLock(h.Dir("configfs.lock")), Log: storage.Quiet(),
 	}
 }

@@ -34,7 +34,7 @@ func (c *call) oldDisk(ctx context.Context) (*oldtarget.Disk, error) {
 
 func (c *call) checkOldTarget(ctx context.Context) error {
 	disk, findErr := c.oldDisk(ctx)
-	users, err := c.DeviceUsers(c.dataset.Name)
+	users, err := c.DeviceUsers(ctx, c.dataset.Name)
 	users = slices.DeleteFunc(users, func(user string) bool { return disk != nil && strings.HasSuffix(user, " "+path.Base(disk.Backstore)) })
 	switch {
 	case findErr != nil || err != nil:

@@ -176,7 +176,7 @@ func (f *ZFS) BlankBytes(ctx context.Context, zvol zfs.Dataset) (int64, error) {
 }
 
 // Users implements controller.Host. It reports the holds on a zvol.
-func (f *ZFS) Users(name string) ([]string, error) {
+func (f *ZFS) Users(_ context.Context, name string) ([]string, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := f.nodes[name]

@@ -8,7 +8,7 @@ import (
 type Devices struct{ Host *Host }
 
 // Users implements controller.Devices.
-func (d Devices) Users(dataset string) ([]string, error) {
+func (d Devices) Users(_ context.Context, dataset string) ([]string, error) {
 	switch {
 	case d.Host.Disk(zvolDir+dataset) == nil:
 		return nil, errNoDevice
