@@ -34,10 +34,15 @@ type Info struct {
 	ID, ParentID          int
 	// PeerGroup is zero unless the mount is shared (mount_namespaces(7)).
 	PeerGroup int
+	// MasterGroup is zero unless the mount is a slave, which receives the mount events of that peer group.
+	MasterGroup int
 }
 
-// IsPeerOf reports whether two mounts share their mount events. A bind mount of a shared mount is its peer.
-func (i Info) IsPeerOf(other Info) bool { return i.PeerGroup != 0 && i.PeerGroup == other.PeerGroup }
+// Follows reports whether i receives the mount events of another mount, as its peer or its slave. A bind mount of
+// a shared mount does, unless it was made private.
+func (i Info) Follows(other Info) bool {
+	return other.PeerGroup != 0 && (i.PeerGroup == other.PeerGroup || i.MasterGroup == other.PeerGroup)
+}
 
 // ReadOnly reports whether this mount or its whole filesystem is read-only.
 func (i Info) ReadOnly() bool {
@@ -101,15 +106,15 @@ func newInfo(p *mountinfo.Info) Info {
 		Source: p.Source, Target: p.Mountpoint, Root: p.Root, FSType: p.FSType,
 		Major: p.Major, Minor: p.Minor,
 		Options: splitOptions(p.Options), SuperOptions: splitOptions(p.VFSOptions),
-		ID: p.ID, ParentID: p.Parent, PeerGroup: peerGroup(p.Optional),
+		ID: p.ID, ParentID: p.Parent, PeerGroup: groupOf(p.Optional, "shared:"), MasterGroup: groupOf(p.Optional, "master:"),
 	}
 }
 
-// peerGroup returns N from the optional field "shared:N", or zero.
-func peerGroup(optional string) int {
+// groupOf returns N from an optional field such as "shared:N", or zero.
+func groupOf(optional, tag string) int {
 	for field := range strings.FieldsSeq(optional) {
-		text, isShared := strings.CutPrefix(field, "shared:")
-		if group, err := strconv.Atoi(text); isShared && err == nil {
+		text, hasTag := strings.CutPrefix(field, tag)
+		if group, err := strconv.Atoi(text); hasTag && err == nil {
 			return group
 		}
 	}

@@ -23,7 +23,7 @@ func TestMountsReadsLinesThatOtherParsersDoNot(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []Info{
-		{Source: "devtmpfs", Target: "/dev", Root: "/", FSType: "devtmpfs", Minor: 5, ID: 22, ParentID: 1, PeerGroup: 2,
+		{Source: "devtmpfs", Target: "/dev", Root: "/", FSType: "devtmpfs", Minor: 5, ID: 22, ParentID: 1, PeerGroup: 2, MasterGroup: 1,
 			Options: []string{"rw", "nosuid"}, SuperOptions: []string{"rw", "size=4k", "mode=755"}},
 		{Target: "/empty source", Root: "/", FSType: "tmpfs", Minor: 40, ID: 23, ParentID: 1, PeerGroup: 3,
 			Options: []string{"rw"}, SuperOptions: []string{"rw"}},

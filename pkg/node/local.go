@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/attach"
@@ -19,6 +21,7 @@ type LocalAttacher interface {
 	attach.Attacher
 	WhileGranted(ctx context.Context, t attach.Target, fn func() error) error
 	Granted(volumeID string) (protocol string, t attach.Target, err error)
+	UnmountBesideReaders(volumeID, path string) (isUnmounted bool, err error)
 }
 
 // whileGranted calls fn, which may mount the volume. For a local volume, it checks what the server checks for any other.
@@ -61,6 +64,22 @@ func coverTarget(pub *publication) error {
 	return fence.Cover(pub.TargetPath)
 }
 
+// unmountTarget is like unmount, but the readers of a local dataset do not keep its pod from ending.
+func (s *Service) unmountTarget(ctx context.Context, volumeID, path string) error {
+	busy := s.unmount(ctx, path)
+	if s.local == nil || !errors.Is(busy, fault.Precondition) {
+		return busy
+	}
+	isUnmounted, err := s.local.UnmountBesideReaders(volumeID, path)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w (%v)", busy, err)
+	case !isUnmounted:
+		return busy
+	}
+	return s.unmount(ctx, path) // the placeholder is left
+}
+
 // abovePlaceholder returns only the visible mount if coverTarget has made the first one.
 func abovePlaceholder(mounts []mount.Info) []mount.Info {
 	if len(mounts) > 0 && fence.IsPlaceholder(mounts[0]) {
@@ -92,7 +111,7 @@ func isPoolMount(table []mount.Info, i mount.Info, t attach.Target) bool {
 	}
 	home := mount.PlaceAt(table, t.Share)
 	return slices.ContainsFunc(table, func(own mount.Info) bool {
-		return (own.ID == i.ID || own.IsPeerOf(i)) && mount.PlaceOf(table, own) == home
+		return (own.ID == i.ID || i.Follows(own)) && mount.PlaceOf(table, own) == home
 	})
 }
 

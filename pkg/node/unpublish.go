@@ -43,7 +43,7 @@ func (s *Service) unpublish(ctx context.Context, volumeID, targetPath string) er
 		return err
 	}
 	if len(mounts) > 0 {
-		if err := s.unmount(ctx, targetPath); err != nil {
+		if err := s.unmountTarget(ctx, volumeID, targetPath); err != nil {
 			return err
 		}
 	}

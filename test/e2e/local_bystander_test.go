@@ -114,6 +114,35 @@ func TestLocalReaderBlocksOnlyADisk(t *testing.T) {
 	shipper.stop()
 }
 
+// A log shipper on the host, or one with mountPropagation, keeps the pod's own mount busy.
+func TestLocalPodEndsBesideAReader(t *testing.T) {
+	v := nearby(t, kinds[0]).sharingMounts()
+	shipper := startContainer(t, "exec nsenter --mount=/proc/"+fmt.Sprint(os.Getpid())+"/ns/mnt unshare --mount --propagation=slave bash -c 'echo 0; exec bash'")
+	v.up()
+	v.writeSynced("line")
+	if !shipper.succeeds("exec 7<" + v.data()) {
+		t.Fatal("the shipper cannot open the file")
+	}
+	onHost := startOnHost(t, "open F, '<', shift or die; ready; sleep", v.data())
+	writer := startOnHost(t, "open F, '>>', shift or die; ready; sleep", v.data())
+	_, err := nodeV0().NodeUnpublishVolume(deadline(t), &csiv0.NodeUnpublishVolumeRequest{VolumeId: v.id, TargetPath: v.target()})
+	if wantFailure(t, err, "still in use"); !v.isLocal() {
+		t.Fatal("a writer's mount was removed")
+	}
+	writer.stop()
+
+	nextPod := v.startPod() // it has its own mount
+	v.nodeUnpublish()
+	v.unstage()
+	wantFailure(t, v.tryUnpublish(v.node), "by "+nextPod.String()+":")
+	nextPod.stop()
+	if v.unpublish(); !shipper.succeeds("grep -qa line <&7") {
+		t.Error("the reader has lost its file")
+	}
+	shipper.stop()
+	onHost.stop()
+}
+
 func TestLocalBindMountOfAnAdministratorStays(t *testing.T) {
 	v := nearby(t, kinds[0])
 	v.up()
@@ -123,6 +152,11 @@ func TestLocalBindMountOfAnAdministratorStays(t *testing.T) {
 	v.nodeUnpublish()
 	_, err := nodeV0().NodeUnstageVolume(deadline(t), &csiv0.NodeUnstageVolumeRequest{VolumeId: v.id, StagingTargetPath: v.staging()})
 	wantFailure(t, err, bind, "unmount it")
+	realhost.Sh(t, "umount", bind)
+
+	realhost.Sh(t, "mount", "--bind", "--make-slave", v.info["share"], bind)
+	v.stopPod()
+	v.up()
 	realhost.Sh(t, "umount", bind)
 
 	realhost.Sh(t, "mount", "--bind", v.info["share"], bind)

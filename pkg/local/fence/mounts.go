@@ -10,10 +10,35 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/local/grant"
 	"github.com/tarn-csi/tarn/pkg/local/procs"
 	"github.com/tarn-csi/tarn/pkg/mount"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
+
+// UnmountBesideReaders lazily removes a pod's mount of a dataset, if only readers keep it busy. They keep their files.
+// Other mounts of the volume may still have writers.
+func (f Fence) UnmountBesideReaders(g grant.Grant, path string) (isUnmounted bool, _ error) {
+	if g.IsDisk() {
+		return false, nil
+	}
+	s, err := f.newSurvey(g)
+	if err != nil {
+		return false, err
+	}
+	found, err := s.search()
+	mounts := mount.MountsAt(s.table, path)
+	if err != nil || len(mounts) == 0 {
+		return false, err
+	}
+	top := mounts[len(mounts)-1]
+	hasChildren := slices.ContainsFunc(s.table, func(m mount.Info) bool { return m.ParentID == top.ID }) // they would end too
+	if !s.isDataset(top) || hasChildren || !found.isBusyForReaders(mount.PlaceOf(s.table, top)) {
+		return false, nil
+	}
+	err = unmountWith(top.Target, unix.MNT_DETACH)
+	return err == nil, err
+}
 
 // isCovered reports whether a placeholder hides a mount.
 func (s *survey) isCovered(m mount.Info) bool {

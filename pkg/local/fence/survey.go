@@ -69,13 +69,13 @@ func (s *survey) readTables() (err error) {
 	return nil
 }
 
-// findBinds finds the peers of the storage host's own mount. The mount of a pod is never one, as package zfsmount explains.
+// findBinds finds the peers and slaves of the storage host's own mount. The mount of a pod is never one, as package zfsmount explains.
 func (s *survey) findBinds() {
 	s.binds, s.bindPlaces = nil, map[mount.Place]bool{}
 	for _, table := range [][]mount.Info{s.table, s.hostTable} {
 		mounts := slices.DeleteFunc(slices.Clone(table), func(m mount.Info) bool { return !s.isDataset(m) })
 		for _, m := range mounts {
-			isBind := slices.ContainsFunc(mounts, func(own mount.Info) bool { return m.IsPeerOf(own) && s.isHome(table, own) })
+			isBind := slices.ContainsFunc(mounts, func(own mount.Info) bool { return m.Follows(own) && s.isHome(table, own) })
 			if place := mount.PlaceOf(table, m); isBind && !s.isHome(table, m) && !s.bindPlaces[place] && place != (mount.Place{}) {
 				s.binds, s.bindPlaces[place] = append(s.binds, m), true
 			}

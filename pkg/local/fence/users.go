@@ -38,8 +38,10 @@ type usage struct {
 	users []user
 	// unread has the processes that do not count, although their files are unknown.
 	unread []user
-	// readPlaces has the places of the mounts through which readers have files open.
-	readPlaces map[mount.Place]bool
+	// placeRoles has the highest role among the processes that have files open through the mounts at a place.
+	placeRoles map[mount.Place]role
+	// hasUnknownFiles is true if a read has timed out for any process.
+	hasUnknownFiles bool
 }
 
 // from returns the users that have at least the given role.
@@ -55,7 +57,7 @@ func (u usage) from(least role) (list []user) {
 // isBusyForReaders reports whether readers explain why a mount is busy. Otherwise the kernel's refusal may be the only
 // sign of a writer, such as a process whose files are unknown.
 func (u usage) isBusyForReaders(place mount.Place) bool {
-	return u.readPlaces[place] && len(u.unread) == 0
+	return u.placeRoles[place] == reader && !u.hasUnknownFiles
 }
 
 func isGone(err error) bool { return procs.IsGone(err) }
@@ -74,7 +76,7 @@ func (s *survey) search() (found usage, failure error) {
 	if err != nil {
 		return usage{}, err
 	}
-	found.readPlaces = map[mount.Place]bool{}
+	found.placeRoles = map[mount.Place]role{}
 	err = s.processes.Walk(s.devices, func(p procs.Process, err error) {
 		p, role, err := j.decide(p, err)
 		switch {
@@ -86,9 +88,10 @@ func (s *survey) search() (found usage, failure error) {
 		if role < suspect && p.Unread != nil {
 			found.unread = append(found.unread, user{p.PID, role, p.Unread})
 		}
+		found.hasUnknownFiles = found.hasUnknownFiles || p.Unread != nil || role == suspect
 		for _, f := range p.Files {
-			if place, isKnown := j.places[f.MountID]; isKnown && role == reader {
-				found.readPlaces[place] = true
+			if place, isKnown := j.places[f.MountID]; isKnown {
+				found.placeRoles[place] = max(found.placeRoles[place], role)
 			}
 		}
 	})

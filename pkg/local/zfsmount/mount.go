@@ -4,7 +4,7 @@
 // one, so mounts within a pod never propagate into the pool (mount_namespaces(7)). It also does not inherit
 // nosuid and nodev, which a volume does not have over NFS either.
 //
-// A peer of the first mount is therefore never a pod's, but an administrator's bind mount.
+// A peer or slave of the first mount is therefore never a pod's, but an administrator's bind mount.
 package zfsmount
 
 import (
