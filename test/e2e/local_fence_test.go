@@ -118,9 +118,16 @@ func TestLocalPodStopsADrain(t *testing.T) {
 	v := nearby(t, kinds[0])
 	v.up()
 	v.writeSynced("kept")
+	shipper := startContainer(t, "exec 7<"+v.data())
+	v.stopPod()
+	_, err := host.Daemon.Command(deadline(t), "pool", "drain", "p")
+	wantFailure(t, err, shipper.String(), "not drained")
+	shipper.stop()
+
+	v.up()
 	pod := v.startPod()
 	pod.joinPod(podUID)
-	_, err := host.Daemon.Command(deadline(t), "pool", "drain", "p")
+	_, err = host.Daemon.Command(deadline(t), "pool", "drain", "p")
 	if wantFailure(t, err, "pod shop/db-0", "not drained"); !pod.succeeds("touch /srv/later") {
 		t.Fatal("the refused drain has disturbed the pod")
 	}

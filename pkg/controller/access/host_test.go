@@ -30,6 +30,8 @@ type host struct {
 	pods map[string][]string
 	// readers have all volumes open.
 	readers []string
+	// searchErr is the error of Users.
+	searchErr error
 	// dirtyBytes is the size of the mapped writes that the dataset has not yet stored. noise makes ZFS count refusals anyway.
 	dirtyBytes int64
 	noise      bool
@@ -54,8 +56,10 @@ func (*host) PrepareDisk(context.Context, grant.Grant, int64) error { return nil
 func (h *host) Writers(g grant.Grant) ([]string, error)             { return h.pods[g.VolumeID], nil }
 
 func (h *host) Users(g grant.Grant) ([]string, error) {
-	return slices.Concat(h.pods[g.VolumeID], h.readers), nil
+	return slices.Concat(h.pods[g.VolumeID], h.readers), h.searchErr
 }
+
+func (h *host) FormerReaders([]string) ([]string, error) { return h.readers, nil }
 
 func (h *host) Release(_ context.Context, g grant.Grant) error {
 	if users := h.pods[g.VolumeID]; users != nil {

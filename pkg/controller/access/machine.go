@@ -33,6 +33,7 @@ type Machine interface {
 	// fence.Fence documents the remaining methods.
 	Writers(grant.Grant) ([]string, error)
 	Users(grant.Grant) ([]string, error)
+	FormerReaders(datasets []string) ([]string, error)
 	Release(context.Context, grant.Grant) error
 	Flush(grant.Grant) (wasRefused bool, err error)
 	Evict(context.Context, grant.Grant) error

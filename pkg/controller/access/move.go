@@ -46,6 +46,23 @@ func (l *Local) CheckMovable(p *pool.Pool, records []*record.Volume) error {
 	return errors.Join(fault.New(fault.Precondition, "a local mount cannot follow its pool, and these volumes are used locally: %s; stop their pods, or run them on other nodes", strings.Join(names, "; ")), err)
 }
 
+// CheckNoReaders returns fault.Precondition if a process has kept a file of a former local pod, because `zpool export`
+// would fail without naming it.
+func (l *Local) CheckNoReaders(p *pool.Pool, records []*record.Volume) error {
+	if l == nil || p.Failover != nil || len(records) == 0 {
+		return nil
+	}
+	var datasets []string
+	for _, r := range records {
+		datasets = append(datasets, r.Dataset.Name)
+	}
+	readers, err := l.Machine.FormerReaders(datasets)
+	if len(readers) > 0 {
+		return fault.New(fault.Precondition, "pool %q cannot be exported while files of its volumes are open in %s: stop or restart that", p.Name, volume.ShortList(readers))
+	}
+	return err
+}
+
 // EvictAll kills the local users of a pool that this host no longer serves. records can be empty.
 func (l *Local) EvictAll(ctx context.Context, p *pool.Pool, records []*record.Volume) error {
 	list, err := l.inUse(p, records)

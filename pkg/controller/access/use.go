@@ -135,7 +135,7 @@ func (l *Local) saveWrites(ctx context.Context, p *pool.Pool, r *record.Volume, 
 // CheckUnused fails while anything on this host keeps a volume mounted or open, apart from the users of a dataset's
 // own mount point. It changes nothing.
 func (l *Local) CheckUnused(p *pool.Pool, r *record.Volume) error {
-	if !l.MayHaveUsers(r) {
+	if !l.MayHaveUsers(r) || r.Dataset.KeyMissing() { // ZFS unloads no key that is in use
 		return nil
 	}
 	users, err := l.Machine.Users(l.described(p, r))

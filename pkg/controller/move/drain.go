@@ -106,12 +106,15 @@ func (m *Mover) pause(ctx context.Context, r DrainRequest, found DrainResult, po
 	return records, nil
 }
 
-// checkNoLocalUse refuses a pool with local pods, unless the drain may kill them.
+// checkNoLocalUse refuses a pool with local pods, unless the drain may kill them. Readers prevent only an export of the ZFS pool.
 func (m *Mover) checkNoLocalUse(r DrainRequest, p *pool.Pool, records []*record.Volume) error {
 	if r.Force {
 		return nil
 	}
-	return m.publisher.Local().CheckMovable(p, records)
+	if err := m.publisher.Local().CheckMovable(p, records); err != nil || r.isHandover {
+		return err
+	}
+	return m.publisher.Local().CheckNoReaders(p, records)
 }
 
 // UndoDrain returns a drained pool to service. The next reconcile restores its exports.

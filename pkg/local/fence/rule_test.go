@@ -150,6 +150,25 @@ func TestAMountThatIsNoPeerOfThePoolsIsALeftover(t *testing.T) {
 	}
 }
 
+func TestASlaveOfThePoolsMountIsNoLeftover(t *testing.T) {
+	for master, want := range map[int]int{withBind[2].PeerGroup: 0, withLeftover[3].PeerGroup: 1} {
+		table := slices.Clone(withBind)
+		table[3].PeerGroup, table[3].MasterGroup = 0, master
+		if left := surveyOf(t, &fakeHost{table: table}).leftovers(); len(left) != want {
+			t.Errorf("with the master %d, the leftovers are %+v", master, left)
+		}
+	}
+}
+
+func TestFormerReadersHaveNoMountOnTheHost(t *testing.T) {
+	for id, want := range map[int]int{lazyID: 1, homeID: 0} {
+		f, _ := (&fakeHost{table: unstaged, files: reads(id)}).fence(t)
+		if names, err := f.FormerReaders([]string{dataset}); err != nil || len(names) != want {
+			t.Errorf("the readers of mount %d are %q: %v", id, names, err)
+		}
+	}
+}
+
 func TestOnlyKnownReadersAllowALazyUnmount(t *testing.T) {
 	for name, c := range map[string]struct {
 		host fakeHost
@@ -159,6 +178,8 @@ func TestOnlyKnownReadersAllowALazyUnmount(t *testing.T) {
 		"reader of a copy":        {fakeHost{own: copyOf(withLeftover), files: reads(leftoverID + otherIDs)}, true},
 		"reader of another mount": {fakeHost{files: reads(lazyID)}, false},
 		"unknown mappings":        {fakeHost{files: reads(leftoverID), unread: errHung}, false},
+		"writer":                  {fakeHost{files: writes(leftoverID)}, false},
+		"hung reader of a copy":   {fakeHost{own: copyOf(withLeftover), files: reads(leftoverID + otherIDs), unread: errHung}, false},
 		"nobody":                  {fakeHost{}, false},
 	} {
 		c.host.table = withLeftover
