@@ -191,7 +191,7 @@ var reasons = map[Reason]struct {
 	PathsMissing:       {Warning, "check the link to that address, and the log of the node"},
 	SessionsLost:       {Critical, "check the network, and for iSCSI `iscsiadm -m session -P 1`"},
 	FilesystemFailed:   {Critical, "find the cause in `dmesg` on this node, such as an outage or a full pool, then stop the workload and start it again"},
-	FilesystemErrors:   {Warning, "see `dmesg` on this node, then stop the workload and start it again, which checks the filesystem; for a read-only volume, run e2fsck on the storage host in between"},
+	FilesystemErrors:   {Warning, "see `dmesg` on this node, then stop the workload and start it again, which checks the filesystem; if its pods mount it read-only, run e2fsck on the storage host in between"},
 	PoolClaimedTwice:   {Critical, "see `tarn directory`"},
 	PoolNotServed:      {Critical, "see `tarn directory`"},
 	PoolNotReported:    {Warning, "see `tarn directory`"},

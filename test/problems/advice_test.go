@@ -31,5 +31,5 @@ func TestAScrubComesBeforeARestoreOfDamagedData(t *testing.T) {
 // The staging of a read-only volume checks nothing.
 func TestFilesystemErrorsHaveARemedyForReadOnlyVolumes(t *testing.T) {
 	h := status.Host{Node: &status.Node{Filesystems: map[string][]volume.Condition{"tank/data": {{Reason: "FilesystemErrors"}}}}}
-	wantAdvice(t, h, status.FilesystemErrors, "read-only volume.*e2fsck")
+	wantAdvice(t, h, status.FilesystemErrors, "mount it read-only.*e2fsck")
 }
