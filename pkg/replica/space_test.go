@@ -138,6 +138,7 @@ func promotesAfterShedding(_ *testing.T, a, b *host) {
 	a.sync()
 	old, lost := a.Read(a.child("disk")), noise()+noise()
 	a.write("disk", lost)
+	a.set("disk", "test:synced=yes") // ZFS counts a zvol's writes only when their transaction group ends
 	a.loseStandby()
 	a.must(a.checkSpace(critical))
 	b.start()
