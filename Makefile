@@ -51,12 +51,12 @@ unit-steps:
 .PHONY: scheduler
 scheduler: ## [1 min] Test the configuration for high availability with Pacemaker's scheduler
 	[ -x /usr/sbin/crm_simulate ] || { apt-get update -q && apt-get install -qy --no-install-recommends pacemaker-cli-utils; }
-	CGO_ENABLED=0 $(GO) test -tags pacemaker -count 1 -run '^TestScheduler$$' ./pkg/command/hasetup
+	CGO_ENABLED=0 $(GO) test -tags pacemaker -count 1 -run '^TestScheduler$$' ./pkg/cli/hasetup
 
 # These tests mostly wait, so they all run at once.
 .PHONY: restic
 restic: ## [1 min] Test the client for backups with real restic and rclone, as root
-	tools=$$(hack/backup-tools); PATH=$$tools:$$PATH CGO_ENABLED=0 $(GO) test -tags restic -count 1 -parallel 32 ./pkg/backup/restic
+	tools=$$(hack/backup-tools); PATH=$$tools:$$PATH CGO_ENABLED=0 $(GO) test -tags restic -count 1 -parallel 32 ./pkg/protect/backup/restic
 
 .PHONY: guest
 guest: build ## [30 min] Test the packages and the daemon on real ZFS, NFS and iSCSI in VMs
@@ -179,7 +179,7 @@ build/failover-0.3.0 build/failover-0.4.0:
 
 .PHONY: migrate
 migrate: build-tools bin/tarn-0.2.0 ## [45 min] Migrate a pool between hosts with separate disks while a node writes, and promote a standby (SCENARIOS=Promotion selects)
-	$(if $(SCENARIOS),,TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.skip=TestHistories' hack/guest-tests --long ./pkg/replica)
+	$(if $(SCENARIOS),,TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.skip=TestHistories' hack/guest-tests --long ./pkg/protect/replica)
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMigrate$$/($(SCENARIOS)|Records)' ./test/system/replica
 
 .PHONY: join
@@ -205,7 +205,7 @@ simulation: ## [10 min] Play new seeds of the simulation of claims; DURATION=1h 
 
 .PHONY: histories
 histories: ## [50 min] Play 50 random histories of a standby on real ZFS, starting with TARN_SEED
-	TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.run=TestHistoriesOnZFS' hack/guest-tests --long ./pkg/replica
+	TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.run=TestHistoriesOnZFS' hack/guest-tests --long ./pkg/protect/replica
 
 # csi-sanity expands a mounted disk, which Debian 12's kernel does not allow with local access.
 .PHONY: local
@@ -273,7 +273,7 @@ multipath: build-tools ## [30 min] Migrate a pool and fail it over under iSCSI a
 .PHONY: bare
 bare: build-tools ## [12 min] Test nodes without shell tools: conformance, mount options and a pool move
 	TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/bare
-	TARN_TEST_FLAGS='-test.v -test.short -test.run=WithoutShellTools|MountsMatch' hack/guest-tests --long ./pkg/mount ./pkg/attach/nfs ./pkg/node
+	TARN_TEST_FLAGS='-test.v -test.short -test.run=WithoutShellTools|MountsMatch' hack/guest-tests --long ./pkg/linux/mount ./pkg/datapath/attach/nfs ./pkg/node
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 1h -run '^TestMoveOnABareNode$$' ./test/system/move
 
 .PHONY: faults-sample
@@ -397,7 +397,7 @@ bench-router: build ## [5 min] Measure a router with 100 simulated hosts and 100
 
 .PHONY: bench-segments
 bench-segments: ## [2 min] Measure the restore of segments behind a latency, and the memory for 100,000 of them, as root
-	tools=$$(hack/backup-tools); PATH=$$tools:$$PATH CGO_ENABLED=0 $(GO) test -tags restic,long -count 1 -v -parallel 1 -run '^TestCostOf' ./pkg/backup/restic
+	tools=$$(hack/backup-tools); PATH=$$tools:$$PATH CGO_ENABLED=0 $(GO) test -tags restic,long -count 1 -v -parallel 1 -run '^TestCostOf' ./pkg/protect/backup/restic
 
 .PHONY: bench-xds
 bench-xds: ## [1 min] Benchmark the directory with 5,000 resources and 500 subscribers
@@ -425,7 +425,7 @@ k8s-programs: ## [30 min] Compile and cache Kubernetes and the sidecars
 .PHONY: screenshot
 screenshot: ## [2 min] Test and render the status pages with headless Chromium into build/screenshots
 	command -v chromium >/dev/null || { apt-get update -q && apt-get install -qy --no-install-recommends chromium fonts-dejavu-core; }
-	CGO_ENABLED=0 $(GO) test -tags screenshot -p 1 -count 1 -run '^TestScreenshots$$' ./pkg/monitoring ./pkg/ui
+	CGO_ENABLED=0 $(GO) test -tags screenshot -p 1 -count 1 -run '^TestScreenshots$$' ./pkg/monitoring ./pkg/cli/ui
 
 .PHONY: clean
 clean: ## [1 s] Remove bin/ and build/, unless build/release holds a key

@@ -5,7 +5,7 @@ import (
 	"os"
 	_ "time/tzdata" // a minimal system has no zone files
 
-	"github.com/tarn-csi/tarn/pkg/plugin/cli"
+	"github.com/tarn-csi/tarn/pkg/cli/plugin"
 )
 
-func main() { os.Exit(cli.Main()) }
+func main() { os.Exit(plugin.Main()) }

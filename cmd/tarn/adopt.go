@@ -9,7 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
-	"github.com/tarn-csi/tarn/pkg/command/client"
+	"github.com/tarn-csi/tarn/pkg/cli/client"
 	"github.com/tarn-csi/tarn/pkg/controller/adopt"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )

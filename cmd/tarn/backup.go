@@ -16,15 +16,15 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tarn-csi/tarn/pkg/backup"
-	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/input"
-	"github.com/tarn-csi/tarn/pkg/command/client"
+	"github.com/tarn-csi/tarn/pkg/cli/client"
+	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
+	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
-	"github.com/tarn-csi/tarn/pkg/dispatch"
-	"github.com/tarn-csi/tarn/pkg/help"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

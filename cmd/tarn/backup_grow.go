@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/backup/restore"
+	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/dispatch"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/restore"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

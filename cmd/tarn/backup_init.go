@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/backup"
-	"github.com/tarn-csi/tarn/pkg/help"
+	"github.com/tarn-csi/tarn/pkg/cli/help"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
 )
 
 func backupInitCommand() *cobra.Command {

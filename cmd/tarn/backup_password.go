@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/backup/secrets"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/secrets"
 )
 
 func backupPasswordCommand() *cobra.Command {

@@ -14,8 +14,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
-	"github.com/tarn-csi/tarn/pkg/directory/client"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
+	"github.com/tarn-csi/tarn/pkg/directory/subscriber"
 	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
 
@@ -48,7 +48,7 @@ func TestManualReplacesALeakedCertificate(t *testing.T) {
 	check(s.Publish(nil))
 	work.Go(func() error { return s.Serve(ctx, l, host.Server()) })
 	query := func(files *certs.Source) error {
-		return client.Query(ctx, client.Options{Servers: []string{l.Addr().String()}, TLS: files.Client})[0].Err
+		return subscriber.Query(ctx, subscriber.Options{Servers: []string{l.Addr().String()}, TLS: files.Client})[0].Err
 	}
 	check(query(leaked))
 

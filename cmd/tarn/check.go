@@ -9,9 +9,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/hostroot"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/check"
-	"github.com/tarn-csi/tarn/pkg/command/client"
+	"github.com/tarn-csi/tarn/pkg/cli/client"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/diagnose/check"
 )
 
 // checkTimeout limits the total time of all checks.

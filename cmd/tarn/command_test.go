@@ -12,7 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/version"
-	"github.com/tarn-csi/tarn/pkg/check"
+	"github.com/tarn-csi/tarn/pkg/diagnose/check"
 	csiv0 "github.com/tarn-csi/tarn/proto/csi/v0"
 )
 

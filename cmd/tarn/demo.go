@@ -10,7 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/hostroot"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/command/demo"
+	"github.com/tarn-csi/tarn/pkg/cli/demo"
 	"github.com/tarn-csi/tarn/pkg/config"
 )
 

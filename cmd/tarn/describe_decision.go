@@ -10,7 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
-	"github.com/tarn-csi/tarn/pkg/rebind"
+	"github.com/tarn-csi/tarn/pkg/protect/rebind"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

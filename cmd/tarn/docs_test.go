@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tarn-csi/tarn/pkg/plugin/cli"
+	"github.com/tarn-csi/tarn/pkg/cli/plugin"
 	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
 
@@ -98,7 +98,7 @@ func validatePluginLine(argv []string, whole bool) error {
 	if len(argv) < 3 || argv[0] != "kubectl" || argv[1] != "tarn" || argv[2] == "--help" || argv[2] == "COMMAND" {
 		return nil
 	}
-	return validateBelow(cli.Root(nil), argv[2:], whole)
+	return validateBelow(plugin.Root(nil), argv[2:], whole)
 }
 
 func TestWrongPluginLinesAreRefused(t *testing.T) {

@@ -9,14 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/backup"
-	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/base/input"
-	"github.com/tarn-csi/tarn/pkg/browse"
+	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
+	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
-	"github.com/tarn-csi/tarn/pkg/dispatch"
-	"github.com/tarn-csi/tarn/pkg/help"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/protect/browse"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

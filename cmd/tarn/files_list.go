@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/browse"
+	"github.com/tarn-csi/tarn/pkg/protect/browse"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -8,12 +8,12 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/tarn-csi/tarn/pkg/browse"
-	"github.com/tarn-csi/tarn/pkg/remote"
+	"github.com/tarn-csi/tarn/pkg/cli/podexec"
+	"github.com/tarn-csi/tarn/pkg/protect/browse"
 )
 
 func TestFilesRefusesBadArguments(t *testing.T) {
-	remoteConsole = &remote.Console{Out: &remote.Terminal{}}
+	remoteConsole = &podexec.Console{Out: &podexec.Terminal{}}
 	defer func() { remoteConsole = nil }()
 	for line, want := range map[string]string{
 		"list v --snapshot=": "is empty", "list v --snapshot s --at 2d": "cannot combine", "list v ../a": "volume's root", "get v a": "terminal",

@@ -9,11 +9,11 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
-	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/dispatch/hostapi"
-	"github.com/tarn-csi/tarn/pkg/link"
+	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/fleet/link"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/poll"
 )

@@ -12,14 +12,14 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/command/client"
-	"github.com/tarn-csi/tarn/pkg/command/hasetup"
-	"github.com/tarn-csi/tarn/pkg/command/hastatus"
-	"github.com/tarn-csi/tarn/pkg/ha"
-	"github.com/tarn-csi/tarn/pkg/ha/blockers"
-	"github.com/tarn-csi/tarn/pkg/ha/lastgood"
-	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
-	"github.com/tarn-csi/tarn/pkg/help"
+	"github.com/tarn-csi/tarn/pkg/cli/client"
+	"github.com/tarn-csi/tarn/pkg/cli/hasetup"
+	"github.com/tarn-csi/tarn/pkg/cli/hastatus"
+	"github.com/tarn-csi/tarn/pkg/cli/help"
+	"github.com/tarn-csi/tarn/pkg/protect/ha"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/blockers"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/lastgood"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/pacemaker"
 )
 
 func haCommand() *cobra.Command {

@@ -17,16 +17,16 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/command/client"
-	"github.com/tarn-csi/tarn/pkg/ha"
-	"github.com/tarn-csi/tarn/pkg/ha/agent"
-	"github.com/tarn-csi/tarn/pkg/ha/blockers"
-	"github.com/tarn-csi/tarn/pkg/ha/diskagent"
-	"github.com/tarn-csi/tarn/pkg/ha/drbd"
-	"github.com/tarn-csi/tarn/pkg/ha/fence"
-	"github.com/tarn-csi/tarn/pkg/ha/handover"
-	"github.com/tarn-csi/tarn/pkg/ha/ocf"
-	"github.com/tarn-csi/tarn/pkg/ha/writecache"
+	"github.com/tarn-csi/tarn/pkg/cli/client"
+	"github.com/tarn-csi/tarn/pkg/protect/ha"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/agent"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/blockers"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/diskagent"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/drbd"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/fencepeer"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/handover"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/ocf"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/writecache"
 )
 
 const (
@@ -54,7 +54,7 @@ func haHooks() []*cobra.Command {
 		}),
 		hook("fence-peer SELF PEER VOLUMES", "Wait until this host may write without the other", 3, fencePeer),
 		hook("unfence-peer SELF PEER VOLUMES", "Allow the other host to take over again", 3, func(c *cobra.Command, args []string) error {
-			return runHandler(c, args, unfenceTimeout, fence.Handler.Unfence)
+			return runHandler(c, args, unfenceTimeout, fencepeer.Handler.Unfence)
 		}),
 		hook("start-nfsd SCOPE", "Start the NFS server so that clients can reclaim their locks", 1, func(c *cobra.Command, args []string) error {
 			return run.WithHostName(args[0], func() error { return localAgent(c).StartNFSThreads(c.Context()) })
@@ -115,23 +115,23 @@ func runDiskAgent(c *cobra.Command, args []string) error {
 }
 
 func fencePeer(c *cobra.Command, args []string) error {
-	if err := runHandler(c, args, fenceTimeout, fence.Handler.Fence); err != nil {
+	if err := runHandler(c, args, fenceTimeout, fencepeer.Handler.Fence); err != nil {
 		logEvent(c, "this host does not continue alone: "+err.Error())
-		if errors.Is(err, fence.ErrReplaced) { // an orderly reboot would wait for the suspended pool
+		if errors.Is(err, fencepeer.ErrReplaced) { // an orderly reboot would wait for the suspended pool
 			return errors.Join(err, os.WriteFile("/proc/sysrq-trigger", []byte("b"), 0))
 		}
 		return err
 	}
 	logEvent(c, "this host continues alone; the copy on "+args[1]+" is marked as stale")
-	return exitCode(fence.PeerIsOutdated)
+	return exitCode(fencepeer.PeerIsOutdated)
 }
 
-func runHandler(c *cobra.Command, args []string, timeout time.Duration, handle func(fence.Handler, context.Context) error) error {
+func runHandler(c *cobra.Command, args []string, timeout time.Duration, handle func(fencepeer.Handler, context.Context) error) error {
 	volumes, err := strconv.ParseUint(args[2], 10, 8)
 	if err != nil || volumes == 0 {
 		return fmt.Errorf("the number of volumes is %q: run `tarn ha setup` again", args[2])
 	}
-	h := fence.Handler{
+	h := fencepeer.Handler{
 		Self: args[0], Peer: args[1], Pacemaker: localPacemaker(),
 		Disks:   func() (drbd.Resource, error) { return drbd.Read(os.DirFS("/"), int(volumes)) },
 		Waiting: func(reason error) { logEvent(c, "I/O waits: "+reason.Error()) },

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/ha/verify"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/verify"
 )
 
 func haVerifyCommand() *cobra.Command {

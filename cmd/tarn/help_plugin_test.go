@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tarn-csi/tarn/pkg/plugin/cli"
+	"github.com/tarn-csi/tarn/pkg/cli/plugin"
 	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
 
@@ -26,7 +26,7 @@ func visibleCommands(c *cobra.Command) map[string]*cobra.Command {
 }
 
 func TestEveryPluginCommandHasValidExamples(t *testing.T) {
-	for _, c := range visibleCommands(cli.Root(nil)) {
+	for _, c := range visibleCommands(plugin.Root(nil)) {
 		if !strings.Contains(c.Example, c.CommandPath()) {
 			t.Errorf("%s has no example", c.CommandPath())
 		}
@@ -34,7 +34,7 @@ func TestEveryPluginCommandHasValidExamples(t *testing.T) {
 			list, err := markdown.Split(line)
 			if err != nil || len(list) != 1 || !strings.HasPrefix(line, "  kubectl tarn ") {
 				t.Errorf("%q is not one command of the plugin: %v", line, err)
-			} else if err := validateBelow(cli.Root(nil), list[0][2:], true); err != nil {
+			} else if err := validateBelow(plugin.Root(nil), list[0][2:], true); err != nil {
 				t.Errorf("%q: %v", line, err)
 			}
 		}
@@ -42,7 +42,7 @@ func TestEveryPluginCommandHasValidExamples(t *testing.T) {
 }
 
 func TestHelpOfBothProgramsIsComplete(t *testing.T) {
-	for _, root := range []*cobra.Command{rootCommand(), cli.Root(nil)} {
+	for _, root := range []*cobra.Command{rootCommand(), plugin.Root(nil)} {
 		for _, c := range visibleCommands(root) {
 			if text := c.Long + c.Example; c.Short == "" || strings.Contains(text, "{tarn}") || strings.Contains(text, "{VOLUME}") {
 				t.Errorf("%s has no summary, or a placeholder:\n%s", c.CommandPath(), text)
@@ -62,7 +62,7 @@ func TestPluginHasEachWarningOfTarn(t *testing.T) {
 		warning, _, _ := strings.Cut(rest, "\n\n")
 		return warning
 	}
-	plugin, tarn := visibleCommands(cli.Root(nil)), visibleCommands(rootCommand())
+	plugin, tarn := visibleCommands(plugin.Root(nil)), visibleCommands(rootCommand())
 	for path, c := range plugin {
 		if same := tarn[path]; same != nil && warningOf(same) != warningOf(c) {
 			t.Errorf("%s warns %q instead of %q", c.CommandPath(), warningOf(c), warningOf(same))
@@ -80,18 +80,18 @@ func TestPluginHasEachWarningOfTarn(t *testing.T) {
 
 func TestPluginDescribesPassedFlagsAsTarnDoes(t *testing.T) {
 	tarn := visibleCommands(rootCommand())
-	for path, c := range visibleCommands(cli.Root(nil)) {
+	for path, c := range visibleCommands(plugin.Root(nil)) {
 		c.Flags().VisitAll(func(f *pflag.Flag) {
 			hasOwnMeaning := path == "import" || slices.Contains([]string{"all", "output"}, f.Name)
-			if f.Annotations[cli.PassedAnnotation] != nil && !hasOwnMeaning && tarn[path].Flag(f.Name).Usage != f.Usage {
-				t.Errorf("%s --%s has two descriptions: take it from pkg/help", path, f.Name)
+			if f.Annotations[plugin.PassedAnnotation] != nil && !hasOwnMeaning && tarn[path].Flag(f.Name).Usage != f.Usage {
+				t.Errorf("%s --%s has two descriptions: take it from pkg/cli/help", path, f.Name)
 			}
 		})
 	}
 }
 
 func TestPluginNamesTheHostForTheCommandsThatItLacks(t *testing.T) {
-	plugin := visibleCommands(cli.Root(nil))
+	plugin := visibleCommands(plugin.Root(nil))
 	for path := range visibleCommands(rootCommand()) {
 		if plugin[path] != nil {
 			continue
@@ -99,14 +99,14 @@ func TestPluginNamesTheHostForTheCommandsThatItLacks(t *testing.T) {
 		err := validateUnknown(strings.Fields(path))
 		_, rest, _ := strings.Cut(err, "run `tarn ")
 		if named, _, found := strings.Cut(rest, "` on the storage host"); !found || !strings.HasPrefix(path+" ", named+" ") {
-			t.Errorf("kubectl tarn %s: %s: add it to hostCommands in pkg/help", path, err)
+			t.Errorf("kubectl tarn %s: %s: add it to hostCommands in pkg/cli/help", path, err)
 		}
 	}
 }
 
 // validateUnknown returns the plugin's message for a command line that it does not run.
 func validateUnknown(args []string) string {
-	c, rest, err := cli.Root(nil).Find(args)
+	c, rest, err := plugin.Root(nil).Find(args)
 	if err == nil {
 		err = c.ValidateArgs(rest)
 	}

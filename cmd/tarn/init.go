@@ -7,7 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/command/setup"
+	"github.com/tarn-csi/tarn/pkg/cli/setup"
 	"github.com/tarn-csi/tarn/pkg/config"
 )
 

@@ -17,12 +17,12 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/command/client"
-	"github.com/tarn-csi/tarn/pkg/command/join"
-	"github.com/tarn-csi/tarn/pkg/command/setup"
+	"github.com/tarn-csi/tarn/pkg/cli/client"
+	"github.com/tarn-csi/tarn/pkg/cli/join"
+	"github.com/tarn-csi/tarn/pkg/cli/setup"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/machines/token"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/token"
 )
 
 // joinTimeout is long enough to pull the four sidecar images.

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
-	"github.com/tarn-csi/tarn/pkg/command/keybundle"
+	"github.com/tarn-csi/tarn/pkg/cli/help"
+	"github.com/tarn-csi/tarn/pkg/cli/keybundle"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/help"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
-	"github.com/tarn-csi/tarn/pkg/command/client"
-	"github.com/tarn-csi/tarn/pkg/command/keyexport"
+	"github.com/tarn-csi/tarn/pkg/cli/client"
+	"github.com/tarn-csi/tarn/pkg/cli/keyexport"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/machines/keysave"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/keysave"
 )
 
 func keysExportCommand() *cobra.Command {

@@ -7,8 +7,8 @@ import (
 	"github.com/sirupsen/logrus"
 	"github.com/spf13/cobra"
 
+	"github.com/tarn-csi/tarn/pkg/auth/kms/provider"
 	"github.com/tarn-csi/tarn/pkg/daemon"
-	"github.com/tarn-csi/tarn/pkg/kms/provider"
 )
 
 var errNoKeyFile = errors.New("--key-file is missing: pass a path such as /etc/tarn/kms.keys")

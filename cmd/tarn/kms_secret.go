@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/kms/provider"
+	"github.com/tarn-csi/tarn/pkg/auth/kms/provider"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

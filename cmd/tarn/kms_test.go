@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/kms"
+	"github.com/tarn-csi/tarn/pkg/auth/kms"
 )
 
 func TestKMSServe(t *testing.T) {

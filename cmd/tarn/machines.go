@@ -14,10 +14,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
-	"github.com/tarn-csi/tarn/pkg/help"
-	"github.com/tarn-csi/tarn/pkg/machines/authority"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/authority"
 )
 
 const holderStartTimeout = 15 * time.Second

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
-	"github.com/tarn-csi/tarn/pkg/help"
-	"github.com/tarn-csi/tarn/pkg/yamlout"
+	"github.com/tarn-csi/tarn/pkg/base/yamlout"
+	"github.com/tarn-csi/tarn/pkg/cli/help"
 )
 
 // The values of --output.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
-	"github.com/tarn-csi/tarn/pkg/replica"
+	"github.com/tarn-csi/tarn/pkg/protect/replica"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/browse"
-	"github.com/tarn-csi/tarn/pkg/check"
-	"github.com/tarn-csi/tarn/pkg/command/hastatus"
-	"github.com/tarn-csi/tarn/pkg/command/keyexport"
-	"github.com/tarn-csi/tarn/pkg/dispatch"
-	"github.com/tarn-csi/tarn/pkg/ha/verify"
+	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
+	"github.com/tarn-csi/tarn/pkg/cli/hastatus"
+	"github.com/tarn-csi/tarn/pkg/cli/keyexport"
+	"github.com/tarn-csi/tarn/pkg/diagnose/check"
+	"github.com/tarn-csi/tarn/pkg/protect/browse"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/verify"
 	"github.com/tarn-csi/tarn/test/released"
 )
 

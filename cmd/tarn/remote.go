@@ -9,16 +9,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/remote"
+	"github.com/tarn-csi/tarn/pkg/cli/podexec"
 )
 
 // remoteConsole describes the user's terminal if `kubectl tarn` has started this process. Otherwise it is nil.
-var remoteConsole *remote.Console
+var remoteConsole *podexec.Console
 
 // The time zone must be set before any goroutine reads it.
 func init() {
 	var err error
-	if remoteConsole, err = remote.InheritedConsole(); remoteConsole != nil {
+	if remoteConsole, err = podexec.InheritedConsole(); remoteConsole != nil {
 		time.Local, err = time.LoadLocationFromTZData("Local", remoteConsole.Zone)
 	}
 	if err != nil {
@@ -40,7 +40,7 @@ func remoteCommand() *cobra.Command {
 			}
 			// A broken connection must not end this process before it has ended its child.
 			signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGHUP)
-			return remote.Serve(c.Context(), os.Stdin, os.Stdout, program)
+			return podexec.Serve(c.Context(), os.Stdin, os.Stdout, program)
 		},
 	}
 }

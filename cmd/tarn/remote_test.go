@@ -10,20 +10,20 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/tarn-csi/tarn/pkg/cli/plugin"
+	"github.com/tarn-csi/tarn/pkg/cli/plugin/apply"
+	"github.com/tarn-csi/tarn/pkg/cli/plugin/install"
+	"github.com/tarn-csi/tarn/pkg/cli/podexec"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/plugin/apply"
-	"github.com/tarn-csi/tarn/pkg/plugin/cli"
-	"github.com/tarn-csi/tarn/pkg/plugin/install"
-	"github.com/tarn-csi/tarn/pkg/remote"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 func TestPluginHasTheFlagsOfEachCommand(t *testing.T) {
 	translated := map[string][]string{"backup restore": {"detach", "path", "pv-only", "to"}, "clone": {"pv-only"},
 		"backup discard": {"dry-run", "yes", "output", "json"}, "recover": {"cluster"}}
-	for _, theirs := range leaves(cli.Root(nil)) {
+	for _, theirs := range leaves(plugin.Root(nil)) {
 		path := strings.NewReplacer("kubectl tarn ", "", "import", "takeover").Replace(theirs.CommandPath())
 		if path == "choose" { // it only annotates claims
 			continue
@@ -35,7 +35,7 @@ func TestPluginHasTheFlagsOfEachCommand(t *testing.T) {
 		}
 		known := append([]string{"config", "namespace"}, translated[path]...)
 		theirs.Flags().VisitAll(func(f *pflag.Flag) {
-			if f.Annotations[cli.PassedAnnotation] == nil {
+			if f.Annotations[plugin.PassedAnnotation] == nil {
 				return
 			}
 			known = append(known, f.Name)
@@ -46,7 +46,7 @@ func TestPluginHasTheFlagsOfEachCommand(t *testing.T) {
 		own, _ := splitFlags(ours)
 		own.VisitAll(func(f *pflag.Flag) {
 			if !f.Hidden && !slices.Contains(known, f.Name) {
-				t.Errorf("the plugin lacks %s --%s: add it to pkg/plugin/cli/commands.go", path, f.Name)
+				t.Errorf("the plugin lacks %s --%s: add it to pkg/cli/plugin/commands.go", path, f.Name)
 			}
 		})
 	}
@@ -66,7 +66,7 @@ func TestPluginAcceptsThePrintedManifests(t *testing.T) {
 }
 
 func TestPluginsTerminalCounts(t *testing.T) {
-	remoteConsole = &remote.Console{In: &remote.Terminal{}, Err: &remote.Terminal{Columns: 50}}
+	remoteConsole = &podexec.Console{In: &podexec.Terminal{}, Err: &podexec.Terminal{Columns: 50}}
 	defer func() { remoteConsole = nil }()
 	if !isTerminal(os.Stdin) || isTerminal(os.Stdout) || terminalOf(os.Stderr).Columns != 50 {
 		t.Error("the console is ignored")

@@ -14,11 +14,11 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/bugreport"
-	"github.com/tarn-csi/tarn/pkg/check"
-	"github.com/tarn-csi/tarn/pkg/command/client"
+	"github.com/tarn-csi/tarn/pkg/cli/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/diagnose/bugreport"
+	"github.com/tarn-csi/tarn/pkg/diagnose/check"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon"
-	"github.com/tarn-csi/tarn/pkg/ha/lastgood"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/lastgood"
 )
 
 func serveCommand() *cobra.Command {

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/command/client"
+	"github.com/tarn-csi/tarn/pkg/cli/client"
+	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
+	"github.com/tarn-csi/tarn/pkg/cli/dispatch/overview"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/dispatch"
-	"github.com/tarn-csi/tarn/pkg/dispatch/overview"
 	"github.com/tarn-csi/tarn/pkg/status"
 )
 

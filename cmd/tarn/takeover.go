@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/takeover"
+	"github.com/tarn-csi/tarn/pkg/controller/importing"
 )
 
 func takeoverCommand() *cobra.Command {
@@ -21,7 +21,7 @@ func takeoverCommand() *cobra.Command {
 	flags := config.Bind(c.Flags())
 	bindHost(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		var request takeover.Request
+		var request importing.Request
 		if err := json.Unmarshal([]byte(args[0]), &request); err != nil {
 			return fmt.Errorf("cannot parse the request: %w: use `kubectl tarn import`", err)
 		}

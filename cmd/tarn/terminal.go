@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/remote"
+	"github.com/tarn-csi/tarn/pkg/cli/podexec"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -24,13 +24,13 @@ func (e escapingWriter) Write(p []byte) (int, error) {
 func isTerminal(f *os.File) bool { return terminalOf(f) != nil }
 
 // terminalOf returns nil unless f is a terminal, or `kubectl tarn` connects f to a terminal.
-func terminalOf(f *os.File) *remote.Terminal {
+func terminalOf(f *os.File) *podexec.Terminal {
 	if c := remoteConsole; c != nil {
-		return map[*os.File]*remote.Terminal{os.Stdin: c.In, os.Stdout: c.Out, os.Stderr: c.Err}[f]
+		return map[*os.File]*podexec.Terminal{os.Stdin: c.In, os.Stdout: c.Out, os.Stderr: c.Err}[f]
 	}
 	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
 	if err != nil {
 		return nil
 	}
-	return &remote.Terminal{Columns: int(size.Col), Rows: int(size.Row)}
+	return &podexec.Terminal{Columns: int(size.Col), Rows: int(size.Row)}
 }

@@ -9,7 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/tarn-csi/tarn/pkg/browse"
+	"github.com/tarn-csi/tarn/pkg/protect/browse"
 )
 
 func TestEveryCommandEscapesItsOutput(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/meter"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/kstat"
+	"github.com/tarn-csi/tarn/pkg/linux/kstat"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -9,13 +9,13 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/version"
-	"github.com/tarn-csi/tarn/pkg/command/client"
+	"github.com/tarn-csi/tarn/pkg/cli/client"
+	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
+	"github.com/tarn-csi/tarn/pkg/cli/ui"
+	"github.com/tarn-csi/tarn/pkg/cli/ui/tunnel"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
-	"github.com/tarn-csi/tarn/pkg/dispatch"
-	"github.com/tarn-csi/tarn/pkg/machines/authority"
-	"github.com/tarn-csi/tarn/pkg/ui"
-	"github.com/tarn-csi/tarn/pkg/ui/tunnel"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/authority"
 )
 
 func uiCommand() *cobra.Command {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/ui/tunnel"
+	"github.com/tarn-csi/tarn/pkg/cli/ui/tunnel"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 

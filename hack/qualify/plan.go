@@ -7,7 +7,7 @@ var pieces = []piece{
 	goTests("install", 18, "test-install", "TestInstall/bookworm", "TestInstall/trixie").in("test/install hack/release").on("bookworm trixie").alone(),
 	goTests("bare", 16, "bare", "TestNFSNeedsNoPackage", "TestConformanceV0", "TestSanityV1", "TestGuestWithoutShellTools", "TestMoveOnABareNode", "TestLocalOnlyHostNeedsOnlyZFS",
 		"TestCheckPasses", "TestTheWayFromTrueNAS", "TestGuestDeadServerWithoutShellTools", "TestGuestMountsMatchThoseOfTheHostsProgram", "TestGuestMountsMatchThoseOfTheHostsPrograms").
-		in("test/bare pkg/mount pkg/attach/nfs pkg/node test/system/move"),
+		in("test/bare pkg/linux/mount pkg/datapath/attach/nfs pkg/node test/system/move"),
 	goTests("outage", 6, "outage", "TestDeadServer", "TestPair/EncryptedReboot").in("test/system/outage"),
 	whole("move", 6, "move TARN_MOVES=2", "TestMove", "Neighbours CallsAfterAMove NodeRestart DirectoryDown RecoveredLocks Planned PowerLoss CalledOff Records").
 		in("test/system/move").core("a pool moves by hand without losing a write"),
@@ -26,8 +26,8 @@ var pieces = []piece{
 		in(replicaTests).on("trixie").core("a migration loses no write, and old mounts cannot write after a promotion"),
 	whole("standby", 4, "standby", "TestStandby", "Upgrade Vanished Downgrade Damaged NewDisks Reinstalled LostHost").
 		in(replicaTests).core("a standby keeps what its source has lost"),
-	long("replica-scenarios", 13, "pkg/replica", "ScenariosOnZFS FullPoolsOnZFS").on("trixie"),
-	long("replica-reports", 10, "pkg/replica", "BadSectorsOnZFS DeletedLargeBlocksOnZFS LargerSectorsOnZFS MissingFeatureAndAltrootOnZFS HeldSpaceOfAThickDiskOnZFS "+
+	long("replica-scenarios", 13, "pkg/protect/replica", "ScenariosOnZFS FullPoolsOnZFS").on("trixie"),
+	long("replica-reports", 10, "pkg/protect/replica", "BadSectorsOnZFS DeletedLargeBlocksOnZFS LargerSectorsOnZFS MissingFeatureAndAltrootOnZFS HeldSpaceOfAThickDiskOnZFS "+
 		"StackedDevicesOnZFS ReportOfARaisedRecordSize ReportOfARefusedProperty ReportOfAQuotaThatSnapshotsFill ReportOfAReusedSnapshotName ReportOfAPromotedClone "+
 		"ReportOfALongProperty ReportOfABackupThatReadsTheStandby ReportOfAMountedStandby ReportOfATemporaryProperty ReportOfADiskWithLargeBlocks "+
 		"MistakeOfAMountPointOnTheStandby MistakesOfACleanup"),
@@ -87,11 +87,11 @@ var pieces = []piece{
 	whole("nvme-failover", 17, "nvme SCENARIOS=Failover", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss UnsyncedWrite Records").in(failoverTests).alone(),
 	whole("links", 14, "nvme SCENARIOS=Links TARN_CUTS=2", "TestLinks", "EachLink LatePath Expansion BothLinks Move Records NoPath").
 		in(pathTests).on("trixie").core("iSCSI and NVMe disks lose no write with their links"),
-	long("nvme-paths", 2, "pkg/attach/nvme", "GuestALatePathTakesOverACutLink GuestIOWaitsForTheOutageAndTheDiskSurvivesIt GuestASeveredDiskIsReplacedOnlyAfterItsUnmount "+
+	long("nvme-paths", 2, "pkg/datapath/attach/nvme", "GuestALatePathTakesOverACutLink GuestIOWaitsForTheOutageAndTheDiskSurvivesIt GuestASeveredDiskIsReplacedOnlyAfterItsUnmount "+
 		"GuestChurnConfusesNoDisks GuestATenantsLogicalVolumeEndsWithItsDisk GuestTheSpareOutlastsAMissingNamespace GuestCallsRightAfterACutAreShort "+
 		"GuestKeysAreUsedOrRefused").on("trixie"),
-	long("nvme-keys", 1, "pkg/export/nvmet", "GuestAuthentication").on("trixie"),
-	long("iscsi-paths", 10, "pkg/attach/iscsi", "GuestSessionOutlastsRefusals GuestSessionFollowsUnderMultipath GuestPathsOutlastEachLink GuestPathsGrowRightAfterAnOutage "+
+	long("nvme-keys", 1, "pkg/datapath/export/nvmet", "GuestAuthentication").on("trixie"),
+	long("iscsi-paths", 10, "pkg/datapath/attach/iscsi", "GuestSessionOutlastsRefusals GuestSessionFollowsUnderMultipath GuestPathsOutlastEachLink GuestPathsGrowRightAfterAnOutage "+
 		"GuestPathsWaitForTheOutage GuestPathsFollowTheirPool GuestPathsStayReadOnlyAndLeaveOtherDisks GuestPathsNameTheBlacklist GuestCallsRightAfterACutAreShort"),
 	whole("multipath-migration", 5, "multipath SCENARIOS=Migration", "TestMultipathInAMigration", "There BackOnOneLink Records").in(pathTests),
 	whole("multipath-failover", 17, "multipath SCENARIOS=Failover", "TestMultipathInAFailover", "PlannedMove PowerLoss Records").in(pathTests).alone(),
@@ -120,7 +120,7 @@ var pieces = []piece{
 	long("cases", 1, "test/cases", "EmptyNVMeVolumesAreCheapAndHaveNoStripes TheManualsFilterLetsLVMUseARawNVMeVolume OnlyDisksCanMapUserIDs OnePoolOfTwoFails"),
 	// Only Debian 13's OpenZFS replaces a device that is open.
 	long("devices", 5, "test/cases", "APublishWaitsForTheFinalDevice ABackupWaitsForTheFinalDevice ARestoredVolmodeOutdatesTheDevice").on("trixie"),
-	long("nfs-groups", 1, "pkg/command/setup", "GuestMountedClientGetsItsGroupsAfterTheFix"),
+	long("nfs-groups", 1, "pkg/cli/setup", "GuestMountedClientGetsItsGroupsAfterTheFix"),
 	long("power-losses", 12, "test/faults/steps", "PowerLossAtEachStep"),
 	whole("faults", 42, "faults-sample", "TestEachStepInGuest", "nfs iscsi-ext4 iscsi-block iscsi-secrets nfs-encrypted iscsi-encrypted").in("test/faults/steps"),
 }

@@ -202,17 +202,17 @@ func TestChangesOfThisCheckoutRepeatTheRightPieces(t *testing.T) {
 		}
 	}
 	for file, want := range map[string][]string{
-		"docs/development/design.md":          nil,
-		"docs/development/rebind.md":          nil,
-		"CHANGELOG.md":                        nil,
-		"test/system/replica/standby_test.go": {"migrate", "standby", "local"},
-		"docs/standby-repair.md":              {"migrate", "standby", "local"},
-		"test/k8s/rebind.sh":                  {"k8s", "k8s-rebind", "k8s-local"},
-		"pkg/backup/restore/restore.go":       all,
-		"deploy/helm/tarn/values.yaml":        all,
-		"hack/compare/tools":                  all, // hack/k8s/run calls it
-		"hack/vm/packages":                    all,
-		"test/lab/vm/vmctl/guest.go":          all,
+		"docs/development/design.md":            nil,
+		"docs/development/rebind.md":            nil,
+		"CHANGELOG.md":                          nil,
+		"test/system/replica/standby_test.go":   {"migrate", "standby", "local"},
+		"docs/standby-repair.md":                {"migrate", "standby", "local"},
+		"test/k8s/rebind.sh":                    {"k8s", "k8s-rebind", "k8s-local"},
+		"pkg/protect/backup/restore/restore.go": all,
+		"deploy/helm/tarn/values.yaml":          all,
+		"hack/compare/tools":                    all, // hack/k8s/run calls it
+		"hack/vm/packages":                      all,
+		"test/lab/vm/vmctl/guest.go":            all,
 	} {
 		if _, err := os.Stat(filepath.Join("../..", file)); err != nil || !slices.Equal(readers[file], want) {
 			t.Errorf("%s is an input of %q, want %q (%v)", file, readers[file], want, err)
@@ -227,7 +227,7 @@ func TestOnlyChangesOfTheSetupDiscardThePreparedDisks(t *testing.T) {
 	files, err := checkout.Files("test/lab")
 	must(t, err)
 	for file, want := range map[string]bool{
-		"pkg/command/hasetup/layout.go":         true,
+		"pkg/cli/hasetup/layout.go":             true,
 		"hack/release/packages.go":              true,
 		"deploy/systemd/tarn.service":           true,
 		"docs/high-availability.md":             true,

@@ -19,7 +19,7 @@ set-version: bin/release ## [1 min] Write VERSION into the version file, the cha
 
 .PHONY: record-interfaces
 record-interfaces: ## [2 min] Add new commands, flags, settings, fields and metrics to test/released/interfaces.txt
-	CGO_ENABLED=0 hack/go test -p 1 -count 1 -run '^TestReleased' ./cmd/tarn ./pkg/plugin/cli ./pkg/monitoring ./pkg/base/run -record
+	CGO_ENABLED=0 hack/go test -p 1 -count 1 -run '^TestReleased' ./cmd/tarn ./pkg/cli/plugin ./pkg/monitoring ./pkg/base/run -record
 
 .PHONY: publish
 publish: bin/release skopeo ## [10 min] Build the tagged commit, and publish it to REGISTRY and RELEASE_API (docs/development/release.md)

@@ -9,13 +9,14 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/auth/kms"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/controller/access"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/destroy"
 	"github.com/tarn-csi/tarn/pkg/controller/exchange"
 	"github.com/tarn-csi/tarn/pkg/controller/health"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/localaccess"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/controller/offer"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
@@ -30,10 +31,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/controller/writeback"
-	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/kms"
+	"github.com/tarn-csi/tarn/pkg/datapath/export"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // Config holds the settings and dependencies of a Service.
@@ -54,7 +54,7 @@ type Config struct {
 	// Exporters is keyed by protocol. A protocol without an exporter is disabled.
 	Exporters map[string]export.Exporter
 	// Local is nil if the host offers no local access.
-	Local *access.Local
+	Local *localaccess.Local
 	// DefaultProtocol is used if a request does not determine the protocol. An empty value means
 	// the first of volume.Protocols.
 	DefaultProtocol string

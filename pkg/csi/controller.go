@@ -12,7 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/csi/page"
-	"github.com/tarn-csi/tarn/pkg/rebind/source"
+	"github.com/tarn-csi/tarn/pkg/protect/rebind/source"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	v0 "github.com/tarn-csi/tarn/pkg/csi/v0"
-	"github.com/tarn-csi/tarn/pkg/rebind"
+	"github.com/tarn-csi/tarn/pkg/protect/rebind"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

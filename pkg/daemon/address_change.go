@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/check"
+	"github.com/tarn-csi/tarn/pkg/diagnose/check"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
-	"github.com/tarn-csi/tarn/pkg/router/hosts"
+	"github.com/tarn-csi/tarn/pkg/fleet/router/hosts"
 )
 
 // serveAdmin serves the controller's calls from commands until ctx ends.

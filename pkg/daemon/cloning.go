@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/pkg/zfs/cloning"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs/cloning"
 )
 
 // watchCloning starts processes only on a host with the risk. It reads a pool until that has the feature, which cannot be disabled.

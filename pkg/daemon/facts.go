@@ -9,10 +9,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/damage"
+	"github.com/tarn-csi/tarn/pkg/diagnose/damage"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/node/inspect"
 	"github.com/tarn-csi/tarn/pkg/status"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // watchFacts starts the loops that look for harm to the data, which no call and no reconcile would notice.

@@ -5,11 +5,11 @@ import (
 	"os"
 	"os/exec"
 
-	"github.com/tarn-csi/tarn/pkg/ha/fitness"
-	"github.com/tarn-csi/tarn/pkg/ha/lastgood"
-	"github.com/tarn-csi/tarn/pkg/ha/pacemaker"
-	"github.com/tarn-csi/tarn/pkg/ha/verify"
-	"github.com/tarn-csi/tarn/pkg/ha/writecache"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/fitness"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/lastgood"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/pacemaker"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/verify"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/writecache"
 )
 
 // watchFailover reports this host's part in high availability, if it has one. It must run once all

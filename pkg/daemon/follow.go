@@ -11,12 +11,12 @@ import (
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/directory/client"
+	"github.com/tarn-csi/tarn/pkg/directory/subscriber"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/node/follow"
 	"github.com/tarn-csi/tarn/pkg/node/reconnect"
@@ -72,7 +72,7 @@ func (f *following) start(ctx context.Context, work *errgroup.Group, n *node.Ser
 		return
 	}
 	f.table.IsStaged = n.IsStaged
-	all := client.Options{Servers: f.servers, TLS: tlsFiles.Client, Node: f.nodeName, Log: f.log}
+	all := subscriber.Options{Servers: f.servers, TLS: tlsFiles.Client, Node: f.nodeName, Log: f.log}
 	if f.onDemand == nil {
 		mon.sources.Locations = f.table.Locations
 		work.Go(func() error { f.follow(ctx, n, follow.AllPools, all, func() {}); return nil })
@@ -93,10 +93,10 @@ func (f *following) start(ctx context.Context, work *errgroup.Group, n *node.Ser
 }
 
 // follow runs one subscription until ctx ends. It calls updated after each update of the table.
-func (f *following) follow(ctx context.Context, n *node.Service, scope follow.Scope, options client.Options, updated func()) {
+func (f *following) follow(ctx context.Context, n *node.Service, scope follow.Scope, options subscriber.Options, updated func()) {
 	waker := reconnect.New(n.Staged().ContactNFS, f.log)
 	defer waker.Wait()
-	client.Follow(ctx, options, func(update context.Context, answers []directory.Answer) error {
+	subscriber.Follow(ctx, options, func(update context.Context, answers []directory.Answer) error {
 		err := f.table.Apply(update, scope, answers)
 		updated()
 		locations := scope.Of(f.table.Locations())

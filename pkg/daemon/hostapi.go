@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/grpctls"
-	"github.com/tarn-csi/tarn/pkg/backup/detached"
-	"github.com/tarn-csi/tarn/pkg/browse"
-	"github.com/tarn-csi/tarn/pkg/bugreport"
+	"github.com/tarn-csi/tarn/pkg/controller/importing"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
-	"github.com/tarn-csi/tarn/pkg/dispatch/hostapi"
-	"github.com/tarn-csi/tarn/pkg/replica"
+	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/diagnose/bugreport"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/detached"
+	"github.com/tarn-csi/tarn/pkg/protect/browse"
+	"github.com/tarn-csi/tarn/pkg/protect/replica"
 	"github.com/tarn-csi/tarn/pkg/status"
-	"github.com/tarn-csi/tarn/pkg/takeover"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // reportTimeout limits a host's part of a router's bug report.
@@ -59,10 +59,10 @@ func (d *daemon) report(ctx context.Context) []bugreport.File {
 	return bugreport.Collect(ctx, append(state.Parts(err), bugreport.Host(d.cfg, d.runner)...))
 }
 
-func (d *daemon) takeOver(ctx context.Context, r takeover.Request) (takeover.Answer, error) {
+func (d *daemon) takeOver(ctx context.Context, r importing.Request) (importing.Answer, error) {
 	m, err := assemble.Mover(d.cfg, d.volumes, d.runner, d.log)
 	if err != nil {
-		return takeover.Answer{}, err
+		return importing.Answer{}, err
 	}
 	return m.Do(ctx, r)
 }

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/diagnose/lost"
+	"github.com/tarn-csi/tarn/pkg/fleet/router/view"
 	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/lost"
-	"github.com/tarn-csi/tarn/pkg/router/view"
 )
 
 // watchLosses compares the cluster with the pools. The routers do that for their hosts.

@@ -12,12 +12,12 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/authority"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/member"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/store"
 	"github.com/tarn-csi/tarn/pkg/kube/keyservice"
-	"github.com/tarn-csi/tarn/pkg/machines"
-	"github.com/tarn-csi/tarn/pkg/machines/authority"
-	"github.com/tarn-csi/tarn/pkg/machines/member"
-	"github.com/tarn-csi/tarn/pkg/machines/store"
+	"github.com/tarn-csi/tarn/pkg/protect/ha"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

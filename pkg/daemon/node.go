@@ -13,16 +13,16 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/attach/native"
-	"github.com/tarn-csi/tarn/pkg/attach/nfs"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/hostroot"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
-	"github.com/tarn-csi/tarn/pkg/local/grant"
-	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach/local"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach/nfs"
+	"github.com/tarn-csi/tarn/pkg/datapath/local/grant"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/node/tune"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -44,7 +44,7 @@ func newNode(c config.Config, k keys, runner *run.Runner, tuner *tune.Tuner, log
 		KeySource:     k.source(),
 		StateDir:      filepath.Join(c.StateDir, "node"),
 		Attachers:     attachers,
-		Local:         native.Attacher{Node: id.Name, Fence: assemble.Fence(c, runner, log)},
+		Local:         local.Attacher{Node: id.Name, Fence: assemble.Fence(c, runner, log)},
 		Mounter:       newMounter(c.HostRoot, runner),
 		Filesystems:   mount.NewFilesystems(runner),
 		Host:          node.NewTools(runner),

@@ -7,12 +7,12 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/csi"
 	v0 "github.com/tarn-csi/tarn/pkg/csi/v0"
+	"github.com/tarn-csi/tarn/pkg/fleet/router"
 	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/rebind"
-	"github.com/tarn-csi/tarn/pkg/rebind/source"
-	"github.com/tarn-csi/tarn/pkg/rebind/watch"
-	"github.com/tarn-csi/tarn/pkg/replica"
-	"github.com/tarn-csi/tarn/pkg/router"
+	"github.com/tarn-csi/tarn/pkg/protect/rebind"
+	"github.com/tarn-csi/tarn/pkg/protect/rebind/source"
+	"github.com/tarn-csi/tarn/pkg/protect/rebind/watch"
+	"github.com/tarn-csi/tarn/pkg/protect/replica"
 )
 
 // startRebind builds the parts of a rebind that this process has. replicas can be nil.

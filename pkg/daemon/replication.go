@@ -7,14 +7,14 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
-	"github.com/tarn-csi/tarn/pkg/export/nfsd"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/replica"
-	"github.com/tarn-csi/tarn/pkg/replica/peer"
-	"github.com/tarn-csi/tarn/pkg/replica/served"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/blockdev"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/protect/replica"
+	"github.com/tarn-csi/tarn/pkg/protect/replica/peer"
+	"github.com/tarn-csi/tarn/pkg/protect/replica/served"
 )
 
 // startReplication listens for other hosts, and closes mayServe once the roles are known. It returns nil if

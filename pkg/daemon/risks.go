@@ -9,10 +9,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/directory/client"
-	"github.com/tarn-csi/tarn/pkg/ha/lastgood"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/risk"
+	"github.com/tarn-csi/tarn/pkg/diagnose/risk"
+	"github.com/tarn-csi/tarn/pkg/directory/subscriber"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/lastgood"
 	"github.com/tarn-csi/tarn/pkg/status"
 )
 
@@ -28,7 +28,7 @@ func (d *daemon) watchRisks(background context.Context, zfs risk.ZFS) error {
 	sharing := &risk.Sharing{Host: host, Cluster: lastgood.Files{}.Cluster, GUID: func(pool string) string { return d.volumes.Pools().Find(pool).ImportState().GUID }}
 	if servers := d.cfg.Directory.Servers; d.cfg.HasMovablePools() && len(servers) > 1 {
 		d.repeat(background, d.cfg.ReconcileInterval, "query the other hosts", func(ctx context.Context) error {
-			sharing.Update(client.Query(ctx, client.Options{Servers: servers, TLS: d.tlsFiles.Client})) // other problems report a silent host
+			sharing.Update(subscriber.Query(ctx, subscriber.Options{Servers: servers, TLS: d.tlsFiles.Client})) // other problems report a silent host
 			return nil
 		})
 	}

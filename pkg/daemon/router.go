@@ -8,9 +8,9 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
+	"github.com/tarn-csi/tarn/pkg/fleet/router"
+	"github.com/tarn-csi/tarn/pkg/fleet/router/placement"
 	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/router"
-	"github.com/tarn-csi/tarn/pkg/router/placement"
 )
 
 // The chart sets these variables if the sidecars of a router have a service account of their own.

@@ -9,7 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/router/hosts"
+	"github.com/tarn-csi/tarn/pkg/fleet/router/hosts"
 )
 
 // keepRouterKeys passes the master key to the router's hosts. In Kubernetes, it sets and starts the keeper.

@@ -14,10 +14,10 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/machines"
-	"github.com/tarn-csi/tarn/pkg/machines/authority"
-	"github.com/tarn-csi/tarn/pkg/machines/member"
-	"github.com/tarn-csi/tarn/pkg/machines/store"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/authority"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/member"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/store"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 

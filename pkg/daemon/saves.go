@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/machines"
-	"github.com/tarn-csi/tarn/pkg/machines/keysave"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/keysave"
 	"github.com/tarn-csi/tarn/pkg/status"
 )
 

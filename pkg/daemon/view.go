@@ -3,12 +3,12 @@ package daemon
 import (
 	"context"
 
-	"github.com/tarn-csi/tarn/pkg/backup"
-	"github.com/tarn-csi/tarn/pkg/check"
+	"github.com/tarn-csi/tarn/pkg/diagnose/check"
+	"github.com/tarn-csi/tarn/pkg/diagnose/lost"
+	"github.com/tarn-csi/tarn/pkg/fleet/link"
+	"github.com/tarn-csi/tarn/pkg/fleet/router/view"
 	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/link"
-	"github.com/tarn-csi/tarn/pkg/lost"
-	"github.com/tarn-csi/tarn/pkg/router/view"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
 )
 
 // startView starts the loops behind a router's status page, metrics and events.

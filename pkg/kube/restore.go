@@ -5,10 +5,10 @@ import (
 	"io"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/base/yamlout"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/yamlout"
 )
 
 const snapshotGroup = "snapshot.storage.k8s.io"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/auth/kms"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/kms"
 )
 
 var (

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/auth/kms"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/kms"
 )
 
 func twoPlugins() []kms.Status {

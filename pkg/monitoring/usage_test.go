@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/kstat"
+	"github.com/tarn-csi/tarn/pkg/linux/kstat"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/local/fence"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/local/fence"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -147,7 +147,7 @@ func decideDisk(stage *stageOp, state diskState) (diskAction, error) {
 			stage.VolumeID, i.Target)
 	case i != nil:
 		return shareFilesystem, nil
-	case c.Blank, c.FSType == "" && stage.State == record.StateFormatting:
+	case c.Blank, c.FSType == "" && stage.State == stagerecord.StateFormatting:
 		return decideFormat(stage, state)
 	case c.FSType == "":
 		return "", fault.New(fault.Precondition,
@@ -168,7 +168,7 @@ func decideFormat(stage *stageOp, state diskState) (diskAction, error) {
 	switch {
 	case state.hadFilesystem:
 		why = "it had a filesystem before"
-	case stage.format == volume.FormatNever, stage.format == volume.FormatResume && stage.State != record.StateFormatting:
+	case stage.format == volume.FormatNever, stage.format == volume.FormatResume && stage.State != stagerecord.StateFormatting:
 		why = "it was written before or copied from a snapshot or volume"
 	case stage.noWrites:
 		return "", fault.New(fault.Precondition, "volume %s has no filesystem and is read-only: publish it writable once to format it", stage.VolumeID)

@@ -6,16 +6,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // request returns a request for a writable ext4 volume, after applying the changes.
 func request(changes ...func(*stageOp)) *stageOp {
-	stage := &stageOp{Stage: record.Stage{
+	stage := &stageOp{Stage: stagerecord.Stage{
 		VolumeID: "tank/a", StagingPath: "/staging", Protocol: volume.ISCSI, Type: volume.Mount.String(), FSType: "ext4",
 		Target: attach.Target{IQN: "iqn.a", LUN: 1, Serial: "a", Portals: []string{"192.0.2.10"}},
 	}}
@@ -31,7 +31,7 @@ func asNFS(s *stageOp)        { s.Protocol, s.FSType = volume.NFS, fsTypeNFS }
 func asReader(s *stageOp)     { s.ReadOnly, s.noWrites = true, true }
 func withOptionRO(s *stageOp) { s.ReadOnly = true }
 func otherSerial(s *stageOp)  { s.Target.Serial = "b" }
-func interrupted(s *stageOp)  { s.State = record.StateFormatting }
+func interrupted(s *stageOp)  { s.State = stagerecord.StateFormatting }
 func neverFormat(s *stageOp)  { s.format = volume.FormatNever }
 func resumeOnly(s *stageOp)   { s.format = volume.FormatResume }
 
@@ -51,7 +51,7 @@ func TestDecidePath(t *testing.T) {
 		shutDown  = one(func(m *pathMount) { m.SuperOptions = []string{"shutdown"} })
 		export    = one(func(m *pathMount) { m.FSType, m.Root = "nfs4", "/sub" })
 		wrongDisk = fault.New(fault.Precondition, "another serial")
-		record    = func(changes ...func(*stageOp)) *record.Stage { return &request(changes...).Stage }
+		record    = func(changes ...func(*stageOp)) *stagerecord.Stage { return &request(changes...).Stage }
 	)
 	for name, c := range map[string]struct {
 		stage *stageOp

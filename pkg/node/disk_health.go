@@ -4,16 +4,16 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
 	"github.com/tarn-csi/tarn/pkg/node/inspect"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // MountedDisks implements inspect.Node.
 func (v Staged) MountedDisks(ctx context.Context) (disks []inspect.Disk, _ error) {
 	stages, err := v.Stages()
-	stages = slices.DeleteFunc(stages, func(stage *record.Stage) bool { return stage.Kind() != volume.Disk || stage.IsBlock() })
+	stages = slices.DeleteFunc(stages, func(stage *stagerecord.Stage) bool { return stage.Kind() != volume.Disk || stage.IsBlock() })
 	if err != nil || len(stages) == 0 {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (v Staged) MountedDisks(ctx context.Context) (disks []inspect.Disk, _ error
 }
 
 // recordedFaults adds the conditions that the mount table and sysfs show. It does not access the filesystem.
-func (s *Service) recordedFaults(list *conditions, r *record.Stage, i mount.Info) error {
+func (s *Service) recordedFaults(list *conditions, r *stagerecord.Stage, i mount.Info) error {
 	switch {
 	case slices.Contains(i.SuperOptions, "shutdown"):
 		*list = append(*list, inspect.ShutDown)

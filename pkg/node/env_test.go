@@ -16,11 +16,11 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/attach/iscsi"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach/iscsi"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 )
@@ -266,7 +266,7 @@ func (e *env) wantClean() {
 		e.t.Errorf("an overlay is left: %s", id)
 	}
 	for _, f := range entries {
-		if f.Name() == record.FormattedDir {
+		if f.Name() == stagerecord.FormattedDir {
 			continue // these marks must outlive an unstage
 		}
 		b, err := os.ReadFile(filepath.Join(e.stateDir, f.Name()))

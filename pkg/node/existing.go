@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -40,7 +40,7 @@ func (s *Service) targetOf(n deviceNumber) (protocol string, t attach.Target, ok
 // device's target with the target in the stage record. If the device no longer has a
 // target, isVolumeDisk compares device numbers instead. A device number that was recorded
 // before the last reboot never matches.
-func (s *Service) isVolumeDisk(n deviceNumber, rec *record.Stage) bool {
+func (s *Service) isVolumeDisk(n deviceNumber, rec *stagerecord.Stage) bool {
 	n = s.origin(n)
 	if rec.Target.IsLocal() {
 		return s.isLocalDisk(n, rec.Target)
@@ -52,7 +52,7 @@ func (s *Service) isVolumeDisk(n deviceNumber, rec *record.Stage) bool {
 }
 
 // isVolumeMount reports whether i is a mount of the volume's filesystem.
-func (s *Service) isVolumeMount(i mount.Info, rec *record.Stage) bool {
+func (s *Service) isVolumeMount(i mount.Info, rec *stagerecord.Stage) bool {
 	if rec.Kind() == volume.Filesystem && rec.Target.IsLocal() {
 		return isDatasetMount(i, rec.Target) && i.Target != rec.Target.Share
 	}
@@ -63,7 +63,7 @@ func (s *Service) isVolumeMount(i mount.Info, rec *record.Stage) bool {
 }
 
 // isVolumeDeviceBind reports whether i is a bind mount of the volume's device node.
-func (s *Service) isVolumeDeviceBind(i mount.Info, rec *record.Stage) bool {
+func (s *Service) isVolumeDeviceBind(i mount.Info, rec *stagerecord.Stage) bool {
 	if rec.Kind() != volume.Disk || !isDeviceBind(i) {
 		return false
 	}
@@ -72,14 +72,14 @@ func (s *Service) isVolumeDeviceBind(i mount.Info, rec *record.Stage) bool {
 }
 
 // attacherOf returns nil if the volume's protocol is disabled.
-func (s *Service) attacherOf(rec *record.Stage) attach.Attacher {
+func (s *Service) attacherOf(rec *stagerecord.Stage) attach.Attacher {
 	if rec.Target.IsLocal() {
 		return s.local
 	}
 	return s.attachers[rec.Protocol]
 }
 
-func (s *Service) attacher(rec *record.Stage) (attach.Attacher, error) {
+func (s *Service) attacher(rec *stagerecord.Stage) (attach.Attacher, error) {
 	a := s.attacherOf(rec)
 	if a == nil {
 		return nil, fault.New(fault.Precondition, "protocol %s is not enabled on this node: enable it, and keep it enabled until all volumes that use it are unstaged", rec.Protocol)
@@ -90,7 +90,7 @@ func (s *Service) attacher(rec *record.Stage) (attach.Attacher, error) {
 // findDevice returns the volume's device and reports whether the volume is attached. For an
 // attached volume, it updates the device number or NFS source in rec. It does not write rec
 // to disk.
-func (s *Service) findDevice(ctx context.Context, rec *record.Stage) (attach.Device, bool, error) {
+func (s *Service) findDevice(ctx context.Context, rec *stagerecord.Stage) (attach.Device, bool, error) {
 	a, err := s.attacher(rec)
 	if err != nil {
 		return attach.Device{}, false, err
@@ -104,7 +104,7 @@ func (s *Service) findDevice(ctx context.Context, rec *record.Stage) (attach.Dev
 	return d, attached, err
 }
 
-func (s *Service) setDevice(rec *record.Stage, d attach.Device) {
+func (s *Service) setDevice(rec *stagerecord.Stage, d attach.Device) {
 	if rec.Kind() == volume.Filesystem {
 		rec.Source = d.Path
 		return
@@ -115,7 +115,7 @@ func (s *Service) setDevice(rec *record.Stage, d attach.Device) {
 // isStageActive reports whether the volume in a stage record is still staged. A block volume
 // is staged while it is attached. A filesystem is staged while it is mounted at the staging
 // path.
-func (s *Service) isStageActive(ctx context.Context, rec *record.Stage) (active bool, err error) {
+func (s *Service) isStageActive(ctx context.Context, rec *stagerecord.Stage) (active bool, err error) {
 	var mounts []mount.Info
 	if !rec.IsBlock() {
 		if mounts, err = s.stagedMounts(ctx, rec.StagingPath); err != nil {
@@ -127,7 +127,7 @@ func (s *Service) isStageActive(ctx context.Context, rec *record.Stage) (active 
 
 // isStageActiveIn is like isStageActive, for a caller that has read the mounts at the staging
 // path.
-func (s *Service) isStageActiveIn(ctx context.Context, rec *record.Stage, mounts []mount.Info) (bool, error) {
+func (s *Service) isStageActiveIn(ctx context.Context, rec *stagerecord.Stage, mounts []mount.Info) (bool, error) {
 	if rec.IsBlock() {
 		if rec.Boot != s.boot {
 			return false, nil
@@ -140,7 +140,7 @@ func (s *Service) isStageActiveIn(ctx context.Context, rec *record.Stage, mounts
 
 // findOtherStagingPath returns a path other than rec.StagingPath where the volume is
 // currently staged. It returns "" if there is no such path.
-func (s *Service) findOtherStagingPath(ctx context.Context, rec *record.Stage) (string, error) {
+func (s *Service) findOtherStagingPath(ctx context.Context, rec *stagerecord.Stage) (string, error) {
 	all, err := s.records.ListStages(rec.VolumeID)
 	if err != nil {
 		return "", err
@@ -160,7 +160,7 @@ func (s *Service) findOtherStagingPath(ctx context.Context, rec *record.Stage) (
 // if there is no such path. If deviceBinds is true, the search includes bind mounts of the
 // volume's device node. Mount propagation can create copies of the staging mount, and these
 // copies are ignored.
-func (s *Service) findOtherMount(ctx context.Context, rec *record.Stage, deviceBinds bool) (string, error) {
+func (s *Service) findOtherMount(ctx context.Context, rec *stagerecord.Stage, deviceBinds bool) (string, error) {
 	table, err := s.mounter.Mounts(ctx)
 	if err != nil {
 		return "", err
@@ -181,8 +181,8 @@ func (s *Service) findOtherMount(ctx context.Context, rec *record.Stage, deviceB
 // recoverRecord rebuilds a lost stage record from an entry of the mount table. The mount
 // must be of an NFS export or of one of this driver's disks. Otherwise recoverRecord
 // returns fault.Precondition and does not try to guess from the volume ID or the path.
-func (s *Service) recoverRecord(volumeID, stagingPath string, i mount.Info, n deviceNumber) (*record.Stage, error) {
-	rec := &record.Stage{
+func (s *Service) recoverRecord(volumeID, stagingPath string, i mount.Info, n deviceNumber) (*stagerecord.Stage, error) {
+	rec := &stagerecord.Stage{
 		VolumeID: volumeID, StagingPath: stagingPath, Type: volume.Mount.String(),
 		FSType: i.FSType, ReadOnly: i.ReadOnly(),
 	}
@@ -205,7 +205,7 @@ func (s *Service) recoverRecord(volumeID, stagingPath string, i mount.Info, n de
 // recoverRecordAtTarget rebuilds a lost stage record from the mount at a target path. Unlike
 // recoverRecord, it can handle a block volume, which is published as a bind mount of a
 // device node.
-func (s *Service) recoverRecordAtTarget(volumeID string, i mount.Info) (*record.Stage, error) {
+func (s *Service) recoverRecordAtTarget(volumeID string, i mount.Info) (*stagerecord.Stage, error) {
 	if !isDeviceBind(i) {
 		return s.recoverRecord(volumeID, "", i, deviceNumber{i.Major, i.Minor})
 	}
@@ -222,7 +222,7 @@ func (s *Service) recoverRecordAtTarget(volumeID string, i mount.Info) (*record.
 
 // checkUnclaimed returns an error if the export or disk in rec already appears
 // in the stage record of another volume.
-func (s *Service) checkUnclaimed(rec *record.Stage, i mount.Info) error {
+func (s *Service) checkUnclaimed(rec *stagerecord.Stage, i mount.Info) error {
 	all, err := s.records.ListStages("")
 	if err != nil {
 		return err

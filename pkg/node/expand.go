@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -116,7 +116,7 @@ func (s *Service) checkStagingPathOwner(r *ExpandRequest) error {
 		return nil
 	}
 	at, err := s.records.ListStagesAt(r.StagingPath)
-	if err != nil || len(at) == 0 || slices.ContainsFunc(at, func(o *record.Stage) bool { return o.VolumeID == r.VolumeID }) {
+	if err != nil || len(at) == 0 || slices.ContainsFunc(at, func(o *stagerecord.Stage) bool { return o.VolumeID == r.VolumeID }) {
 		return err
 	}
 	return notAtPathError(r.VolumeID, r.StagingPath, "volume "+at[0].VolumeID+" is staged there")
@@ -124,7 +124,7 @@ func (s *Service) checkStagingPathOwner(r *ExpandRequest) error {
 
 // waitForSize rescans the disk until it has at least the required size, and returns the size
 // in bytes.
-func (s *Service) waitForSize(ctx context.Context, r *record.Stage, d attach.Device, required int64) (int64, error) {
+func (s *Service) waitForSize(ctx context.Context, r *stagerecord.Stage, d attach.Device, required int64) (int64, error) {
 	size, err := s.filesystems.SizeBytes(d.Path)
 	if err != nil || required > 0 && size >= required {
 		return size, err
@@ -151,7 +151,7 @@ func (s *Service) waitForSize(ctx context.Context, r *record.Stage, d attach.Dev
 }
 
 // growMounted grows the volume's filesystem through any writable mount.
-func (s *Service) growMounted(ctx context.Context, r *record.Stage, d attach.Device) error {
+func (s *Service) growMounted(ctx context.Context, r *stagerecord.Stage, d attach.Device) error {
 	table, err := s.mounter.Mounts(ctx)
 	if err != nil {
 		return err

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -54,8 +54,8 @@ func (s *Service) mountFirst(ctx context.Context, stage *stageOp, d attach.Devic
 		if err != nil {
 			return err
 		}
-		probed.Zeroed = isZeroed && action == formatBlank && stage.State != record.StateFormatting
-		stage.State = record.StateFormatting
+		probed.Zeroed = isZeroed && action == formatBlank && stage.State != stagerecord.StateFormatting
+		stage.State = stagerecord.StateFormatting
 	}
 	if err := s.records.SaveStage(&stage.Stage); err != nil {
 		return err
@@ -141,7 +141,7 @@ func (s *Service) initAndGrow(ctx context.Context, stage *stageOp, d attach.Devi
 	return s.growAt(ctx, stage.VolumeID, d, stage.StagingPath, probed)
 }
 
-// maxFormatted limits the number of files in record.FormattedDir. A node is not notified when
+// maxFormatted limits the number of files in stagerecord.FormattedDir. A node is not notified when
 // a volume is deleted, so without a limit the files of deleted volumes would accumulate.
 const maxFormatted = 4096
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 )
@@ -267,7 +267,7 @@ func TestTheRecordSaysFormattingBeforeMkfs(t *testing.T) {
 	v := e.disk("pvc-1", ext4())
 	e.crashAt(fakenode.CrashBefore, "mkfs", func() error { return e.stage(v.stageRequest()) })
 	r, err := e.s.records.ReadStage(v.id, v.staging)
-	if err != nil || r == nil || r.State != record.StateFormatting {
+	if err != nil || r == nil || r.State != stagerecord.StateFormatting {
 		t.Errorf("the record says %+v, %v", r, err)
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 )
@@ -74,7 +74,7 @@ func TestPruningKeepsStagedAndRecentMarks(t *testing.T) {
 	serials := []string{v.lun.Serial, "old", "new"}
 	for n, serial := range serials {
 		must(t, e.s.records.MarkFormatted(serial))
-		must(t, os.Chtimes(filepath.Join(e.stateDir, record.FormattedDir, serial), time.Time{}, time.Unix(int64(n+1), 0)))
+		must(t, os.Chtimes(filepath.Join(e.stateDir, stagerecord.FormattedDir, serial), time.Time{}, time.Unix(int64(n+1), 0)))
 	}
 	must(t, e.s.records.PruneFormatted(1))
 	for _, serial := range serials {

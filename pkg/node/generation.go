@@ -6,10 +6,10 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 )
 
 // generationOf returns the generation that a new stage of a pool gets.
@@ -33,7 +33,7 @@ func (s *Service) setGeneration(stage *stageOp, located []netip.AddrPort) error 
 }
 
 // isOutdated reports whether an older copy of a volume's pool has been promoted since its stage.
-func (s *Service) isOutdated(r *record.Stage) bool {
+func (s *Service) isOutdated(r *stagerecord.Stage) bool {
 	if s.generations == nil || r == nil {
 		return false
 	}
@@ -42,7 +42,7 @@ func (s *Service) isOutdated(r *record.Stage) bool {
 }
 
 // checkGeneration refuses an outdated stage that still has its mount or its disk. r can be nil.
-func (s *Service) checkGeneration(ctx context.Context, r *record.Stage) error {
+func (s *Service) checkGeneration(ctx context.Context, r *stagerecord.Stage) error {
 	if !s.isOutdated(r) {
 		return nil
 	}

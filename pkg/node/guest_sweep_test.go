@@ -14,11 +14,11 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	exports "github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/export/configfs"
-	"github.com/tarn-csi/tarn/pkg/export/lio"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	exports "github.com/tarn-csi/tarn/pkg/datapath/export"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/lio"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/lab/realhost"

@@ -10,8 +10,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -74,7 +74,7 @@ func (s *Service) VolumeHealth(ctx context.Context, r HealthRequest) ([]volume.C
 	if err := s.pathsHealth(ctx, &list, staged); err != nil {
 		return nil, err
 	}
-	mounted := func(st *record.Stage, path string) bool {
+	mounted := func(st *stagerecord.Stage, path string) bool {
 		return slices.ContainsFunc(table, func(i mount.Info) bool { return (path == "" || i.Target == path) && s.isVolumeMount(i, st) })
 	}
 	for _, st := range staged {
@@ -86,7 +86,7 @@ func (s *Service) VolumeHealth(ctx context.Context, r HealthRequest) ([]volume.C
 		return nil, err
 	}
 	at := slices.IndexFunc(table, func(i mount.Info) bool {
-		return slices.ContainsFunc(staged, func(st *record.Stage) bool { return !st.IsBlock() && s.isVolumeMount(i, st) })
+		return slices.ContainsFunc(staged, func(st *stagerecord.Stage) bool { return !st.IsBlock() && s.isVolumeMount(i, st) })
 	})
 	if at < 0 {
 		return list, nil
@@ -96,7 +96,7 @@ func (s *Service) VolumeHealth(ctx context.Context, r HealthRequest) ([]volume.C
 
 // loadOrRecoverStages returns at least one stage record of the volume. If the records are
 // lost, it rebuilds a record from the mount at one of the request's paths.
-func (s *Service) loadOrRecoverStages(ctx context.Context, r *HealthRequest) ([]*record.Stage, error) {
+func (s *Service) loadOrRecoverStages(ctx context.Context, r *HealthRequest) ([]*stagerecord.Stage, error) {
 	staged, err := s.records.ListStages(r.VolumeID)
 	if err != nil || len(staged) > 0 {
 		return staged, err
@@ -107,7 +107,7 @@ func (s *Service) loadOrRecoverStages(ctx context.Context, r *HealthRequest) ([]
 		}
 		p, err := s.findMountedVolume(ctx, r.VolumeID, path)
 		if err == nil {
-			return []*record.Stage{p.record}, nil
+			return []*stagerecord.Stage{p.record}, nil
 		}
 		if !errors.Is(err, fault.NotFound) {
 			return nil, err
@@ -117,7 +117,7 @@ func (s *Service) loadOrRecoverStages(ctx context.Context, r *HealthRequest) ([]
 }
 
 // targetHealth adds a condition if the session to the volume's target is missing or down.
-func (s *Service) targetHealth(ctx context.Context, list *conditions, r *record.Stage) (reachable bool, err error) {
+func (s *Service) targetHealth(ctx context.Context, list *conditions, r *stagerecord.Stage) (reachable bool, err error) {
 	a, err := s.attacher(r)
 	if err != nil {
 		return false, err
@@ -159,7 +159,7 @@ func (s *Service) publicationHealth(ctx context.Context, list *conditions, r *He
 
 // filesystemHealth adds a condition to the list for each problem of a mounted filesystem. It
 // accesses the filesystem only if the storage target is reachable.
-func (s *Service) filesystemHealth(ctx context.Context, list *conditions, r *record.Stage, i mount.Info, reachable bool) error {
+func (s *Service) filesystemHealth(ctx context.Context, list *conditions, r *stagerecord.Stage, i mount.Info, reachable bool) error {
 	if err := s.recordedFaults(list, r, i); err != nil {
 		return err
 	}

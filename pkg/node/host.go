@@ -7,9 +7,9 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/mount/kernel"
-	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/linux/mount/kernel"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs/zvoldev"
 )
 
 // Host provides the host operations that Mounter and Filesystems do not cover.

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/local/fence"
-	"github.com/tarn-csi/tarn/pkg/local/zfsmount"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/datapath/local/fence"
+	"github.com/tarn-csi/tarn/pkg/datapath/local/localmount"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -25,7 +25,7 @@ type LocalAttacher interface {
 }
 
 // whileGranted calls fn, which may mount the volume. For a local volume, it checks what the server checks for any other.
-func (s *Service) whileGranted(ctx context.Context, rec *record.Stage, fn func() error) error {
+func (s *Service) whileGranted(ctx context.Context, rec *stagerecord.Stage, fn func() error) error {
 	switch {
 	case !rec.Target.IsLocal():
 		return fn()
@@ -35,7 +35,7 @@ func (s *Service) whileGranted(ctx context.Context, rec *record.Stage, fn func()
 	return s.local.WhileGranted(ctx, rec.Target, fn)
 }
 
-func otherWayError(staged *record.Stage) error {
+func otherWayError(staged *stagerecord.Stage) error {
 	return fault.New(fault.Precondition, "volume %s has changed between local access and the network since it was staged: stop all pods of the volume, wait until it is detached, and start them again", staged.VolumeID)
 }
 
@@ -52,7 +52,7 @@ func (s *Service) mountDataset(ctx context.Context, stage *stageOp) error {
 	if stage.ReadOnly {
 		options = append(options, "ro")
 	}
-	return failpoint.Do(ctx, failpoint.Mount, "mount", func() error { return zfsmount.Mount(own[0], datasetDir(stage.StagingPath), options) })
+	return failpoint.Do(ctx, failpoint.Mount, "mount", func() error { return localmount.Mount(own[0], datasetDir(stage.StagingPath), options) })
 }
 
 // coverTarget puts a placeholder beneath the target of a local dataset. Commands such as a failed `zpool export`
@@ -90,7 +90,7 @@ func abovePlaceholder(mounts []mount.Info) []mount.Info {
 
 // checkLocalDiskStaged takes a record that was rebuilt from the publish context. A zvol exists without a stage, so only
 // an earlier publication shows that the record was lost.
-func (s *Service) checkLocalDiskStaged(ctx context.Context, rec *record.Stage) error {
+func (s *Service) checkLocalDiskStaged(ctx context.Context, rec *stagerecord.Stage) error {
 	if !rec.Target.IsLocal() || !rec.IsBlock() {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (s *Service) checkLocalDiskStaged(ctx context.Context, rec *record.Stage) e
 }
 
 func isDatasetMount(i mount.Info, t attach.Target) bool {
-	return i.FSType == zfsmount.FSType && i.Source == t.Dataset
+	return i.FSType == localmount.FSType && i.Source == t.Dataset
 }
 
 // isPoolMount reports whether i is the storage host's own mount of a local filesystem, or a copy or a bind mount of that.
@@ -126,7 +126,7 @@ func (s *Service) isLocalDisk(n deviceNumber, t attach.Target) bool {
 
 // recoverLocal completes a lost stage record from the volume's grant. It returns false if the mount i, or the device n,
 // is not that volume.
-func (s *Service) recoverLocal(rec *record.Stage, i mount.Info, n deviceNumber) (bool, error) {
+func (s *Service) recoverLocal(rec *stagerecord.Stage, i mount.Info, n deviceNumber) (bool, error) {
 	if s.local == nil {
 		return false, nil
 	}

@@ -6,14 +6,14 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/attach/native"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach/local"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // grantsAll is a controller that has not learned of a promotion.
-type grantsAll struct{ native.Attacher }
+type grantsAll struct{ local.Attacher }
 
 var errGranted = errors.New("granted")
 

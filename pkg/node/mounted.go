@@ -5,10 +5,10 @@ import (
 	"errors"
 	"path/filepath"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -16,7 +16,7 @@ import (
 type mountedVolume struct {
 	// record is the volume's stage record. If the volume has no stage record on disk, this field
 	// is rebuilt from the mount table.
-	record *record.Stage
+	record *stagerecord.Stage
 	// mount is the topmost mount at the path. It is empty for the staging path of a block
 	// volume.
 	mount mount.Info

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -50,7 +50,7 @@ func (s *Service) mountNFS(ctx context.Context, stage *stageOp, direct string) e
 
 // recoverNFS completes a lost stage record from a mount. It returns false if the mount is not an
 // NFS export, or if NFS is disabled.
-func (s *Service) recoverNFS(rec *record.Stage, i mount.Info) bool {
+func (s *Service) recoverNFS(rec *stagerecord.Stage, i mount.Info) bool {
 	server, share, ok := strings.Cut(i.Source, ":/")
 	if !ok || !volume.IsNFSFilesystem(i.FSType) || s.attachers[volume.NFS] == nil {
 		return false
@@ -64,7 +64,7 @@ func (s *Service) recoverNFS(rec *record.Stage, i mount.Info) bool {
 // pool's node-local address. A record that was rebuilt from the publish context lacks these
 // fields, because the context does not contain that address. mounts lists the mounts at the
 // staging path.
-func (s *Service) recoverForwarded(rec *record.Stage, mounts []mount.Info) error {
+func (s *Service) recoverForwarded(rec *stagerecord.Stage, mounts []mount.Info) error {
 	if s.forwarder == nil || rec.Protocol != volume.NFS || rec.Source != "" || len(mounts) == 0 {
 		return nil
 	}
@@ -77,7 +77,7 @@ func (s *Service) recoverForwarded(rec *record.Stage, mounts []mount.Info) error
 }
 
 // forwardingHealth adds a condition for each pool of the NFS volumes whose traffic cannot be forwarded.
-func (s *Service) forwardingHealth(list *conditions, staged []*record.Stage) {
+func (s *Service) forwardingHealth(list *conditions, staged []*stagerecord.Stage) {
 	seen := map[string]bool{}
 	for _, r := range staged {
 		if s.forwarder == nil || r.Protocol != volume.NFS || seen[r.Pool()] {

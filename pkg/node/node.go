@@ -9,19 +9,19 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
-	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/node/paths"
 	"github.com/tarn-csi/tarn/pkg/node/ready"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/node/tune"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // operationTimeout limits a call that has no deadline.
@@ -138,7 +138,7 @@ type Service struct {
 	generations func(pool string) (current, oldest uint64)
 	forwarder   NFSForwarder
 
-	records    record.Store
+	records    stagerecord.Store
 	sweeper    *sweep.Sweeper
 	pathKeeper *paths.Keeper
 	operations *op.Table
@@ -182,7 +182,7 @@ func New(cfg Config) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	rs := record.Store{Dir: cfg.StateDir}
+	rs := stagerecord.Store{Dir: cfg.StateDir}
 	if err := rs.Open(); err != nil {
 		return nil, err
 	}

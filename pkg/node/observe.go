@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 )
 
 // aliveTimeout is how long a mount may take to respond before its server counts as
@@ -17,7 +17,7 @@ const aliveTimeout = 10 * time.Second
 // pathState describes a staging path before Stage changes anything.
 type pathState struct {
 	// record is the record of an earlier Stage call for this volume and path, or nil.
-	record *record.Stage
+	record *stagerecord.Stage
 	// conflictIsActive is true if record conflicts with the request, and the volume is still
 	// staged as record describes.
 	conflictIsActive bool
@@ -31,7 +31,7 @@ type pathState struct {
 
 	// before is a copy of the request's record from before findDevice updated it. It identifies
 	// the device that an earlier Stage call recorded.
-	before record.Stage
+	before stagerecord.Stage
 	// device, attached and deviceErr are the results of findDevice. attached is true if the
 	// volume is attached to this node, and device is valid only in that case.
 	device    attach.Device
@@ -55,7 +55,7 @@ type pathMount struct {
 // records at that path and the volume's device once each. found is the existing stage record,
 // or nil. observePath copies the state in found, the table and the current device into stage. It
 // starts no process and changes nothing on the node.
-func (s *Service) observePath(ctx context.Context, stage *stageOp, found *record.Stage) (*pathState, error) {
+func (s *Service) observePath(ctx context.Context, stage *stageOp, found *stagerecord.Stage) (*pathState, error) {
 	table, err := s.mounter.Mounts(ctx)
 	if err != nil {
 		return nil, err
@@ -147,7 +147,7 @@ type diskState struct {
 	// other fields are not set, because it is not safe to probe a mounted disk.
 	mounted *mount.Info
 	content mount.Content
-	// hadFilesystem is true if the disk shows no filesystem although record.FormattedDir lists it.
+	// hadFilesystem is true if the disk shows no filesystem although stagerecord.FormattedDir lists it.
 	hadFilesystem bool
 }
 

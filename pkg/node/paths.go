@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
 	"github.com/tarn-csi/tarn/pkg/node/paths"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -18,7 +18,7 @@ import (
 func (s *Service) PathKeeper() *paths.Keeper { return s.pathKeeper }
 
 // keeperOf returns nil for a stage whose paths must not be restored. r can be nil.
-func (s *Service) keeperOf(r *record.Stage) attach.PathKeeper {
+func (s *Service) keeperOf(r *stagerecord.Stage) attach.PathKeeper {
 	if r == nil || !r.Target.NeedsPathKeeper() || s.isOutdated(r) {
 		return nil
 	}
@@ -28,7 +28,7 @@ func (s *Service) keeperOf(r *record.Stage) attach.PathKeeper {
 
 // RestorePaths implements paths.Node. It takes no lock, because a call that holds the volume's lock may be
 // waiting for the missing path.
-func (v Staged) RestorePaths(ctx context.Context, listed *record.Stage) error {
+func (v Staged) RestorePaths(ctx context.Context, listed *stagerecord.Stage) error {
 	spec := op.Spec{What: "restore paths", Group: "paths to " + serverOf(listed.Target), Subject: listed.VolumeID}
 	return v.s.operations.Do(ctx, spec, func(ctx context.Context) error {
 		r, err := v.s.records.ReadStage(listed.VolumeID, listed.StagingPath) // it may be unstaged by now
@@ -50,7 +50,7 @@ func (v Staged) RestorePaths(ctx context.Context, listed *record.Stage) error {
 func (v Staged) IsBusy(volumeID string) bool { return v.s.operations.IsLocked(volumeID) }
 
 // MissingPaths implements paths.Node. It returns nothing for a disk without any path, which has a worse problem.
-func (v Staged) MissingPaths(ctx context.Context, r *record.Stage) ([]string, error) {
+func (v Staged) MissingPaths(ctx context.Context, r *stagerecord.Stage) ([]string, error) {
 	keeper := v.s.keeperOf(r)
 	if keeper == nil {
 		return nil, nil
@@ -66,7 +66,7 @@ func (v Staged) MissingPaths(ctx context.Context, r *record.Stage) ([]string, er
 }
 
 // pathsHealth adds one condition that names the portals to which any of the volumes lacks a path.
-func (s *Service) pathsHealth(ctx context.Context, list *conditions, staged []*record.Stage) error {
+func (s *Service) pathsHealth(ctx context.Context, list *conditions, staged []*stagerecord.Stage) error {
 	var all []string
 	for _, r := range staged {
 		portals, err := s.Staged().MissingPaths(ctx, r)

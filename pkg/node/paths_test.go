@@ -4,9 +4,9 @@ import (
 	"context"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -28,7 +28,7 @@ func (h *halfConnected) RestorePaths(context.Context, attach.Target) error {
 
 func (h *halfConnected) Reachable(context.Context, attach.Target) error { return h.unreachable }
 
-func stageHalfConnected(t *testing.T) (*env, *vol, *halfConnected, *record.Stage) {
+func stageHalfConnected(t *testing.T) (*env, *vol, *halfConnected, *stagerecord.Stage) {
 	e := newEnv(t)
 	v := e.disk("data", volume.Capability{Type: volume.Block, Mode: volume.SingleNodeWriter})
 	v.context[volume.KeyMultipath] = "true"

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -36,13 +36,13 @@ func (s *Service) Publish(ctx context.Context, req PublishRequest) error {
 
 // publication holds the state of one Publish call, including the record that it saves.
 type publication struct {
-	record.Publish
+	stagerecord.Publish
 	// source is the source of the bind mount: the staging path for a filesystem, or the device
 	// for a block volume.
 	source string
 	// bindReadOnly is true if the bind mount must be read-only.
 	bindReadOnly bool
-	staged       *record.Stage
+	staged       *stagerecord.Stage
 	// createdTarget and bound record which steps must be rolled back after a failure.
 	createdTarget, bound bool
 }
@@ -59,7 +59,7 @@ func (s *Service) publish(ctx context.Context, req *PublishRequest) error {
 }
 
 // publishStaged takes the results of stagedVolume.
-func (s *Service) publishStaged(ctx context.Context, req *PublishRequest, staged *record.Stage, known bool) error {
+func (s *Service) publishStaged(ctx context.Context, req *PublishRequest, staged *stagerecord.Stage, known bool) error {
 	pub, err := s.newPublication(ctx, req, staged, known)
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func (s *Service) publishStaged(ctx context.Context, req *PublishRequest, staged
 // finishExistingPublish updates the publish record of a volume that is already mounted at
 // the target path. If the record of a read-only block volume was lost, nothing shows whether
 // the device's read-only flag was set. In that case the flag is set again.
-func (s *Service) finishExistingPublish(ctx context.Context, pub *publication, old *record.Publish) error {
+func (s *Service) finishExistingPublish(ctx context.Context, pub *publication, old *stagerecord.Publish) error {
 	if old != nil {
 		pub.Version, pub.DeviceReadOnly = old.Version, old.DeviceReadOnly
 		if *old == pub.Publish {
@@ -122,9 +122,9 @@ func (s *Service) finishExistingPublish(ctx context.Context, pub *publication, o
 
 // newPublication determines the source of the bind mount. It fails if the volume is not
 // staged in a way that matches the request.
-func (s *Service) newPublication(ctx context.Context, req *PublishRequest, staged *record.Stage, known bool) (*publication, error) {
+func (s *Service) newPublication(ctx context.Context, req *PublishRequest, staged *stagerecord.Stage, known bool) (*publication, error) {
 	pub := &publication{
-		Publish: record.Publish{
+		Publish: stagerecord.Publish{
 			VolumeID: req.VolumeID, TargetPath: req.TargetPath,
 			Type: req.Capability.Type.String(), Mode: req.Capability.Mode,
 			ReadOnly: req.ReadOnly || req.Capability.Mode.ReaderOnly(),
@@ -183,7 +183,7 @@ func (s *Service) newPublication(ctx context.Context, req *PublishRequest, stage
 // stagedVolume returns the stage record for the request's staging path. If the record is
 // lost, stagedVolume rebuilds it from the publish context and returns false as the second
 // result. The caller must verify the record against the mount table.
-func (s *Service) stagedVolume(ctx context.Context, req *PublishRequest) (staged *record.Stage, known bool, err error) {
+func (s *Service) stagedVolume(ctx context.Context, req *PublishRequest) (staged *stagerecord.Stage, known bool, err error) {
 	staged, err = s.records.ReadStage(req.VolumeID, req.StagingPath)
 	if err != nil || staged != nil {
 		return staged, true, err

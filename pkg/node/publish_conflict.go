@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/local/fence"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/local/fence"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -20,7 +20,7 @@ func isBindReadOnly(i mount.Info) bool { return slices.Contains(i.Options, "ro")
 const deletedSuffix = "//deleted"
 
 // isPublicationMount reports whether i is the bind mount that rec describes.
-func (s *Service) isPublicationMount(i mount.Info, rec *record.Publish) bool {
+func (s *Service) isPublicationMount(i mount.Info, rec *stagerecord.Publish) bool {
 	if rec.Boot != s.boot {
 		return false
 	}
@@ -42,7 +42,7 @@ func (s *Service) isPublicationMount(i mount.Info, rec *record.Publish) bool {
 // true if they match, and an error if they conflict. It returns false without an error if
 // the volume's mount is stale or the volume is mounted there more than once. In that case
 // the caller must recreate the mount.
-func (s *Service) checkExistingPublish(pub *publication, old *record.Publish, mounts []mount.Info) (done bool, err error) {
+func (s *Service) checkExistingPublish(pub *publication, old *stagerecord.Publish, mounts []mount.Info) (done bool, err error) {
 	for _, i := range mounts {
 		ours := old != nil && s.isPublicationMount(i, old) || s.isPublicationMount(i, &pub.Publish) || s.isVolumeMount(i, pub.staged) || s.isVolumeDeviceBind(i, pub.staged)
 		if !ours && !fence.IsPlaceholder(i) {
@@ -114,7 +114,7 @@ func (s *Service) checkOtherPublications(ctx context.Context, pub *publication) 
 				pub.VolumeID, o.TargetPath, o.ReadOnly, o.Mode)
 		}
 	}
-	if pub.IsBlock() && !pub.ReadOnly && !pub.staged.WriteProtected && slices.ContainsFunc(stale, func(o *record.Publish) bool { return o.DeviceReadOnly }) {
+	if pub.IsBlock() && !pub.ReadOnly && !pub.staged.WriteProtected && slices.ContainsFunc(stale, func(o *stagerecord.Publish) bool { return o.DeviceReadOnly }) {
 		// An unpublish was interrupted after the unmount and left the device read-only.
 		return s.host.SetReadOnly(ctx, pub.source, false)
 	}
@@ -124,7 +124,7 @@ func (s *Service) checkOtherPublications(ctx context.Context, pub *publication) 
 // listOtherPublications returns two lists of the volume's publish records. The first list
 // has the records that are mounted at a path other than rec.TargetPath. The second list has
 // the stale records, whose mount no longer exists.
-func (s *Service) listOtherPublications(ctx context.Context, rec *record.Publish) (others, stale []*record.Publish, err error) {
+func (s *Service) listOtherPublications(ctx context.Context, rec *stagerecord.Publish) (others, stale []*stagerecord.Publish, err error) {
 	all, err := s.records.ListPublishes(rec.VolumeID)
 	if err != nil {
 		return nil, nil, err
@@ -147,7 +147,7 @@ func (s *Service) listOtherPublications(ctx context.Context, rec *record.Publish
 // restoreDeviceWrites makes a block device writable again after a read-only publication has
 // ended. It does nothing if the volume is still published read-only at another target path,
 // or if the disk is detached.
-func (s *Service) restoreDeviceWrites(ctx context.Context, rec *record.Publish) error {
+func (s *Service) restoreDeviceWrites(ctx context.Context, rec *stagerecord.Publish) error {
 	if !rec.DeviceReadOnly {
 		return nil
 	}
@@ -155,7 +155,7 @@ func (s *Service) restoreDeviceWrites(ctx context.Context, rec *record.Publish) 
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(others, func(o *record.Publish) bool { return o.DeviceReadOnly }) {
+	if slices.ContainsFunc(others, func(o *stagerecord.Publish) bool { return o.DeviceReadOnly }) {
 		return nil
 	}
 	staged, err := s.records.ListStages(rec.VolumeID)

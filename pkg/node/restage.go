@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -14,7 +14,7 @@ import (
 // help in that case, because all mounts of a disk share the same broken filesystem state.
 func (s *Service) unmountForRestage(ctx context.Context, stage *stageOp, state *pathState, why string) error {
 	if stage.Kind() == volume.Disk {
-		for _, r := range []*record.Stage{&stage.Stage, &state.before} {
+		for _, r := range []*stagerecord.Stage{&stage.Stage, &state.before} {
 			path, err := s.findOtherMount(ctx, r, false)
 			if err != nil {
 				return err

@@ -7,10 +7,10 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -132,8 +132,8 @@ func (s *Service) CheckMovable(ctx context.Context, pool string) error {
 }
 
 // locationHealth adds a condition for each problem with the location of the volumes' pools.
-func (s *Service) locationHealth(list *conditions, staged []*record.Stage) {
-	staged = slices.DeleteFunc(slices.Clone(staged), func(r *record.Stage) bool { return !s.follows(r.Pool()) || r.Target.IsLocal() })
+func (s *Service) locationHealth(list *conditions, staged []*stagerecord.Stage) {
+	staged = slices.DeleteFunc(slices.Clone(staged), func(r *stagerecord.Stage) bool { return !s.follows(r.Pool()) || r.Target.IsLocal() })
 	s.forwardingHealth(list, staged)
 	seen := map[volume.Condition]bool{}
 	for _, r := range staged {

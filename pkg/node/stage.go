@@ -7,10 +7,10 @@ import (
 	"os"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -89,7 +89,7 @@ func (s *Service) stage(ctx context.Context, stage *stageOp) error {
 	return err
 }
 
-func (s *Service) stageBlock(ctx context.Context, stage *stageOp, found *record.Stage) error {
+func (s *Service) stageBlock(ctx context.Context, stage *stageOp, found *stagerecord.Stage) error {
 	err := s.attachBlock(ctx, stage)
 	// Roll back only if no earlier call staged the volume. A volume that was already staged
 	// might be in use by a workload.
@@ -127,7 +127,7 @@ func (s *Service) attachBlock(ctx context.Context, stage *stageOp) error {
 	return s.records.SaveStage(&stage.Stage)
 }
 
-// clearFormattingState removes record.StateFormatting from all records of a volume that is being
+// clearFormattingState removes stagerecord.StateFormatting from all records of a volume that is being
 // staged as a block device. A workload's raw data could otherwise be mistaken for an
 // interrupted mkfs and overwritten.
 func (s *Service) clearFormattingState(stage *stageOp) error {
@@ -137,7 +137,7 @@ func (s *Service) clearFormattingState(stage *stageOp) error {
 		return err
 	}
 	for _, rec := range all {
-		if rec.State != record.StateFormatting {
+		if rec.State != stagerecord.StateFormatting {
 			continue
 		}
 		rec.State = ""
@@ -244,7 +244,7 @@ func (s *Service) undoStage(ctx context.Context, stage *stageOp) error {
 			return err
 		}
 	}
-	keep := stage.State == record.StateFormatting && !stage.formatted && !s.isDeviceBlank(ctx, stage)
+	keep := stage.State == stagerecord.StateFormatting && !stage.formatted && !s.isDeviceBlank(ctx, stage)
 	if err := s.detachUnused(ctx, &stage.Stage); err != nil || keep {
 		return err
 	}
@@ -264,7 +264,7 @@ func (s *Service) isDeviceBlank(ctx context.Context, stage *stageOp) bool {
 // detachUnused detaches the volume unless the volume is staged at another path. It returns
 // an error if any other mount still uses the volume, because detaching would remove the disk
 // of a mounted filesystem.
-func (s *Service) detachUnused(ctx context.Context, rec *record.Stage) error {
+func (s *Service) detachUnused(ctx context.Context, rec *stagerecord.Stage) error {
 	other, err := s.findOtherStagingPath(ctx, rec)
 	if err != nil || other != "" {
 		return err

@@ -3,20 +3,20 @@ package node
 import (
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
-	"github.com/tarn-csi/tarn/pkg/local/zfsmount"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/datapath/local/localmount"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// stageOp is the state of one Stage call. The embedded record.Stage is saved to disk. The
+// stageOp is the state of one Stage call. The embedded stagerecord.Stage is saved to disk. The
 // other fields exist only in memory.
 type stageOp struct {
-	record.Stage
+	stagerecord.Stage
 	// chap is the source of credentials, which are nil if the target requires none.
 	chap        volume.CHAPMode
 	credentials *chap.Credentials
@@ -70,7 +70,7 @@ func (s *Service) parseStageArgs(volumeID, path string, capability volume.Capabi
 	if p := input.Word(attributes[volume.ContextProtocol]); p != "" && p != c.Protocol {
 		return nil, c, fault.New(fault.Invalid, "the volume's protocol is %q, but the publish context has %q", volume.Printable(p), c.Protocol)
 	}
-	stage := &stageOp{Stage: record.Stage{
+	stage := &stageOp{Stage: stagerecord.Stage{
 		VolumeID:       volumeID,
 		StagingPath:    path,
 		Protocol:       c.Protocol,
@@ -122,7 +122,7 @@ func (stage *stageOp) applyCapability(c volume.Capability, attributes map[string
 	case stage.Kind() == volume.Filesystem && volume.NFSAccepts(stage.FSType):
 		stage.FSType = fsTypeNFS
 		if stage.Target.IsLocal() {
-			stage.FSType = zfsmount.FSType
+			stage.FSType = localmount.FSType
 		}
 	case stage.Kind() == volume.Filesystem:
 		return fault.New(fault.Invalid, "an NFS volume cannot have filesystem %q: omit the fs type", volume.Printable(stage.FSType))

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 )
@@ -299,7 +299,7 @@ func TestC58NoSecretAndNoMountFlagIsKeptOrLogged(t *testing.T) {
 		}
 		entries, err := os.ReadDir(e.stateDir)
 		must(t, err)
-		entries = slices.DeleteFunc(entries, func(f os.DirEntry) bool { return f.Name() == record.FormattedDir })
+		entries = slices.DeleteFunc(entries, func(f os.DirEntry) bool { return f.Name() == stagerecord.FormattedDir })
 		if trouble == nil && len(entries) != 1 {
 			t.Errorf("%d records", len(entries))
 		}

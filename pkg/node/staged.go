@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
 	"github.com/tarn-csi/tarn/pkg/node/tune"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -20,18 +20,18 @@ type Staged struct{ s *Service }
 func (s *Service) Staged() Staged { return Staged{s} }
 
 // Stages returns the stage records of all volumes.
-func (v Staged) Stages() ([]*record.Stage, error) { return v.s.records.ListStages("") }
+func (v Staged) Stages() ([]*stagerecord.Stage, error) { return v.s.records.ListStages("") }
 
 // LockStagingPath returns a Runner that locks only the staging path. A call that needs the path
 // waits briefly instead of failing.
-func (v Staged) LockStagingPath(what string, stage *record.Stage) op.Runner {
+func (v Staged) LockStagingPath(what string, stage *stagerecord.Stage) op.Runner {
 	return v.s.operations.Runner(op.Spec{
 		What: what, Keys: []string{pathKey(stage.StagingPath)}, Group: what, Wait: sweep.LockWait, Background: true,
 	})
 }
 
 // StagedMount returns the mount of a volume's disk at its staging path.
-func (v Staged) StagedMount(ctx context.Context, stage *record.Stage) (mount.Info, error) {
+func (v Staged) StagedMount(ctx context.Context, stage *stagerecord.Stage) (mount.Info, error) {
 	found, err := v.s.findMountedVolume(ctx, stage.VolumeID, stage.StagingPath)
 	if err != nil {
 		return mount.Info{}, err
@@ -97,12 +97,12 @@ func (v Staged) ContactNFS(ctx context.Context, pool string) error {
 }
 
 // tuneDisk skips a zvol, whose settings belong to the storage host.
-func (s *Service) tuneDisk(stage *record.Stage) {
+func (s *Service) tuneDisk(stage *stagerecord.Stage) {
 	if !stage.Target.IsLocal() {
 		s.tune(deviceOf(stage, stage.Major, stage.Minor))
 	}
 }
 
-func deviceOf(stage *record.Stage, major, minor int) tune.Device {
+func deviceOf(stage *stagerecord.Stage, major, minor int) tune.Device {
 	return tune.Device{VolumeID: stage.VolumeID, Kind: stage.Kind(), Major: major, Minor: minor}
 }

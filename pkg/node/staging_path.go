@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/local/fence"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/local/fence"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -17,7 +17,7 @@ import (
 func datasetDir(stagingPath string) string { return filepath.Join(stagingPath, "tarn-dataset") }
 
 // mountPathOf returns where a volume is staged.
-func mountPathOf(rec *record.Stage) string {
+func mountPathOf(rec *stagerecord.Stage) string {
 	if rec.Target.IsLocal() && rec.Kind() == volume.Filesystem {
 		return datasetDir(rec.StagingPath)
 	}

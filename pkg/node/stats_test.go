@@ -14,7 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/mount/kernel"
+	"github.com/tarn-csi/tarn/pkg/linux/mount/kernel"
 )
 
 func (e *env) stats(volumeID, path string) (st Stats, err error) {

@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -35,7 +35,7 @@ func (s *Service) StorageHealth(ctx context.Context) ([]volume.Condition, error)
 	if err != nil {
 		return nil, err
 	}
-	staged = slices.DeleteFunc(staged, func(r *record.Stage) bool { return r.Target.IsLocal() })
+	staged = slices.DeleteFunc(staged, func(r *stagerecord.Stage) bool { return r.Target.IsLocal() })
 	s.locationHealth(&list, staged)
 	if err := s.sessionsHealth(ctx, &list, staged); err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func (s *Service) StorageHealth(ctx context.Context) ([]volume.Condition, error)
 }
 
 // sessionsHealth adds a condition for each iSCSI portal that has at least one lost session.
-func (s *Service) sessionsHealth(ctx context.Context, list *conditions, staged []*record.Stage) error {
+func (s *Service) sessionsHealth(ctx context.Context, list *conditions, staged []*stagerecord.Stage) error {
 	type count struct{ all, lost int }
 	portals := map[string]*count{}
 	for _, r := range staged {
@@ -86,7 +86,7 @@ func (s *Service) sessionsHealth(ctx context.Context, list *conditions, staged [
 
 // serversHealth adds a condition for each NFS server that does not respond. It probes one
 // mount per server, and runs the probes in parallel.
-func (s *Service) serversHealth(ctx context.Context, list *conditions, staged []*record.Stage) error {
+func (s *Service) serversHealth(ctx context.Context, list *conditions, staged []*stagerecord.Stage) error {
 	table, err := s.mounter.Mounts(ctx)
 	if err != nil {
 		return err

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/local/fence"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/local/fence"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 )
 
 // Unpublish unmounts the volume from the target path and removes the path if it is empty. It
@@ -63,7 +63,7 @@ func (s *Service) unpublish(ctx context.Context, volumeID, targetPath string) er
 // volume's records are lost, ownership cannot be proven, so checkOwnMounts trusts that the
 // orchestrator sent the right path. In that case it accepts any mount that this driver could
 // have created, unless the mount belongs to another volume.
-func (s *Service) checkOwnMounts(volumeID string, rec *record.Publish, mounts []mount.Info) error {
+func (s *Service) checkOwnMounts(volumeID string, rec *stagerecord.Publish, mounts []mount.Info) error {
 	if len(mounts) == 0 {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (s *Service) checkOwnMounts(volumeID string, rec *record.Publish, mounts []
 	for _, i := range slices.Backward(mounts) {
 		switch {
 		case fence.IsPlaceholder(i), rec != nil && s.isPublicationMount(i, rec):
-		case slices.ContainsFunc(staged, func(st *record.Stage) bool { return s.isVolumeMount(i, st) || s.isVolumeDeviceBind(i, st) }):
+		case slices.ContainsFunc(staged, func(st *stagerecord.Stage) bool { return s.isVolumeMount(i, st) || s.isVolumeDeviceBind(i, st) }):
 		case rec == nil && len(staged) == 0:
 			if _, err := s.recoverRecordAtTarget(volumeID, i); err != nil {
 				return err

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 )
@@ -197,7 +197,7 @@ func TestUnpublishAfterAnUnstageThatCameFirst(t *testing.T) {
 	must(t, e.stage(v.stageRequest()))
 	must(t, e.publish(v.publishRequest(target)))
 	e.RemoveMounts(v.staging)
-	must(t, e.s.records.RemoveStage(&record.Stage{VolumeID: v.id, StagingPath: v.staging}))
+	must(t, e.s.records.RemoveStage(&stagerecord.Stage{VolumeID: v.id, StagingPath: v.staging}))
 	must(t, e.unpublish(v, target))
 	e.wantClean()
 }

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/local/fence"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/local/fence"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -106,7 +106,7 @@ func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) err
 }
 
 // checkUnused returns an error if the volume is mounted anywhere but at its staging path.
-func (s *Service) checkUnused(ctx context.Context, rec *record.Stage) error {
+func (s *Service) checkUnused(ctx context.Context, rec *stagerecord.Stage) error {
 	// The controller has already ended the use of such a dataset, whose own mount point may have changed since.
 	if rec.Target.IsLocal() && s.local != nil && errors.Is(s.local.Reachable(ctx, rec.Target), fault.Precondition) {
 		return nil

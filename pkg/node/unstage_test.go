@@ -5,9 +5,9 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 )
@@ -89,7 +89,7 @@ func TestWithoutARecordTheOthersRecordsAreNotInTheWay(t *testing.T) {
 			}()
 		}
 		must(t, e.stage(v.stageRequest()))
-		must(t, e.s.records.RemoveStage(&record.Stage{VolumeID: v.id, StagingPath: v.staging}))
+		must(t, e.s.records.RemoveStage(&stagerecord.Stage{VolumeID: v.id, StagingPath: v.staging}))
 		must(t, e.unstage(v, v.staging))
 		e.wantLines(v.staging, 0)
 		if e.Sessions[v.key] != nil {

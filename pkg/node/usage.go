@@ -6,7 +6,7 @@ import (
 	"math/bits"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/mount/kernel"
+	"github.com/tarn-csi/tarn/pkg/linux/mount/kernel"
 )
 
 // Amount is the usage of one resource, either bytes or inodes. Available excludes what is

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 )
@@ -62,7 +62,7 @@ func TestOnlyTheFirstWriterOfANewDiskSkipsZeroing(t *testing.T) {
 			if !got.Blank || got.Zeroed != (name == "new") {
 				t.Errorf("mkfs got %+v", got)
 			}
-			if marks, err := os.ReadDir(filepath.Join(e.stateDir, record.FormattedDir)); err != nil || len(marks) != 1 {
+			if marks, err := os.ReadDir(filepath.Join(e.stateDir, stagerecord.FormattedDir)); err != nil || len(marks) != 1 {
 				t.Errorf("the marks are %v: %v", marks, err)
 			}
 		})

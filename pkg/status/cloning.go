@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs/cloning"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs/cloning"
 )
 
 // examineCloning reports the risk while a dataset is published in a pool that can clone. ZFS clones no blocks of a zvol.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/zfs/cloning"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs/cloning"
 )
 
 // certificateNotice is how long before its expiry a certificate becomes a problem.

@@ -14,7 +14,7 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/plugin/unpack"
+	"github.com/tarn-csi/tarn/pkg/cli/plugin/unpack"
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 

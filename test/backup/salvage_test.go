@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
 )
 
 // backUpAndRot backs up new data, and then changes some bytes of one of its pieces.

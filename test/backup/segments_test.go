@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/backup"
-	"github.com/tarn-csi/tarn/pkg/backup/catalog"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
 )
 
 // TestSegmentsWithFeatures repeats other scenarios with segments.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
 )
 
 const released, withoutChoices = "../../bin/tarn-0.4.0", "../../bin/tarn-0.5.0"

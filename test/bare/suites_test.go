@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/check"
+	"github.com/tarn-csi/tarn/pkg/diagnose/check"
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	sanityv1 "github.com/tarn-csi/tarn/test/sanity/v1"
 )

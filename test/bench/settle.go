@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/export/nfsd"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/nfsd"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 

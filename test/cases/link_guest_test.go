@@ -16,12 +16,12 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/blockdev"
-	"github.com/tarn-csi/tarn/pkg/controller/access"
-	"github.com/tarn-csi/tarn/pkg/export/zvol"
-	"github.com/tarn-csi/tarn/pkg/local/grant"
-	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
+	"github.com/tarn-csi/tarn/pkg/controller/localaccess"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/datapath/local/grant"
+	"github.com/tarn-csi/tarn/pkg/linux/blockdev"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
@@ -98,7 +98,7 @@ func TestAReadOnlyGrantNeverProtectsAnotherZvol(t *testing.T) {
 		return zvol.HostDevice(path)
 	}
 	size := must[int64](t, "parse")(strconv.ParseInt(strings.TrimSpace(realhost.Sh(t, "blockdev", "--getsize64", right)), 10, 64))
-	step(t, access.Linux{Zvols: opener}.PrepareDisk(soon(t), grant.Grant{Dataset: wanted.dataset(), ReadOnly: true}, size))
+	step(t, localaccess.Linux{Zvols: opener}.PrepareDisk(soon(t), grant.Grant{Dataset: wanted.dataset(), ReadOnly: true}, size))
 	if flags := strings.Fields(realhost.Sh(t, "blockdev", "--getro", right, wrong)); !slices.Equal(flags, []string{"1", "0"}) {
 		t.Errorf("the read-only flags of the granted and the other zvol are %q", flags)
 	}

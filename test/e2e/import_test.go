@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/takeover"
+	"github.com/tarn-csi/tarn/pkg/controller/importing"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
@@ -27,7 +27,7 @@ const (
 // foreignVolume sends the steps of `kubectl tarn import` for a dataset of another driver. `make k8s-import` has the real drivers.
 type foreignVolume struct {
 	adoption
-	request takeover.Request
+	request importing.Request
 }
 
 // admitImports restarts the daemon with importFrom.
@@ -47,8 +47,8 @@ func admitImports(t *testing.T) {
 func newForeignVolume(t *testing.T, k kind, number int, options ...string) *foreignVolume {
 	name := fmt.Sprintf("pvc-00000000-0000-0000-0000-%012d", number)
 	server := must[string](t, "read the host's name")(os.Hostname()) // a guest resolves it to 127.0.1.1, as Debian does
-	v := &foreignVolume{adoption{t, k, host.Pool.Name + "/k8s/" + name}, takeover.Request{
-		Source: takeover.Source{Name: name, Server: server, IsDisk: k.fsType != ""},
+	v := &foreignVolume{adoption{t, k, host.Pool.Name + "/k8s/" + name}, importing.Request{
+		Source: importing.Source{Name: name, Server: server, IsDisk: k.fsType != ""},
 		Claim:  volume.Owner{Namespace: "shop", Claim: "data"}, Cluster: "production", SizeBytes: 64 << 20,
 		Modes: []volume.AccessMode{volume.SingleNodeWriter}, Parameters: maps.Clone(k.parameters),
 	}}
@@ -57,7 +57,7 @@ func newForeignVolume(t *testing.T, k kind, number int, options ...string) *fore
 }
 
 // try returns the answer, or the error's text.
-func (v *foreignVolume) try(step takeover.Step, change func(*takeover.Request)) (string, error) {
+func (v *foreignVolume) try(step importing.Step, change func(*importing.Request)) (string, error) {
 	r := v.request
 	if r.Step = step; change != nil {
 		change(&r)
@@ -66,7 +66,7 @@ func (v *foreignVolume) try(step takeover.Step, change func(*takeover.Request)) 
 	return fmt.Sprintf("%s %v", out, err), err
 }
 
-func (v *foreignVolume) do(steps ...takeover.Step) {
+func (v *foreignVolume) do(steps ...importing.Step) {
 	v.t.Helper()
 	for _, step := range steps {
 		if out, err := v.try(step, nil); err != nil || strings.Contains(out, "obstacles") {
@@ -75,7 +75,7 @@ func (v *foreignVolume) do(steps ...takeover.Step) {
 	}
 }
 
-func (v *foreignVolume) wantAnswer(step takeover.Step, change func(*takeover.Request), texts ...string) {
+func (v *foreignVolume) wantAnswer(step importing.Step, change func(*importing.Request), texts ...string) {
 	v.t.Helper()
 	out, _ := v.try(step, change)
 	for _, text := range texts {
@@ -87,7 +87,7 @@ func (v *foreignVolume) wantAnswer(step takeover.Step, change func(*takeover.Req
 
 // take imports the dataset, and adds a file through Tarn. The volume is still published afterwards.
 func (v *foreignVolume) take() *testVolume {
-	v.do(takeover.Prepare, takeover.Move)
+	v.do(importing.Prepare, importing.Move)
 	name := v.request.Source.VolumeName()
 	l := newTestVolume(v.t, v.kind, name, "p/"+name, v.kind.parameters)
 	l.up()
@@ -138,13 +138,13 @@ func importProperties(t *testing.T) {
 	defer realhost.Sh(t, "zfs", "set", "snapshot_limit=none", host.Pool.Parent())
 	for i, options := range [][]string{{"-o", "refquota=64M", "-o", "canmount=on", "-o", "quota=none"}, {"-sV", "64M"}} {
 		v := newForeignVolume(t, kinds[i], 4+i, options...)
-		v.request.Source = takeover.Source{Name: v.request.Source.Name, IsDisk: v.isDisk(), Node: v.request.Source.Server}
+		v.request.Source = importing.Source{Name: v.request.Source.Name, IsDisk: v.isDisk(), Node: v.request.Source.Server}
 		if v.isDisk() {
 			realhost.Sh(t, "mkfs.ext4", "-q", realhost.Device(t, v.dataset))
 		}
 		v.whileMounted(func(dir string) { keep(t, dir) })
 		own, before := v.ownProperties(), settableValues(t, v.dataset)
-		notes, _ := v.try(takeover.CheckImport, nil)
+		notes, _ := v.try(importing.CheckImport, nil)
 		t.Log(notes)
 
 		l := v.take()
@@ -159,7 +159,7 @@ func importProperties(t *testing.T) {
 		}
 		name := regexp.MustCompile(`clone-[0-9a-f]+`).FindString(tarn(t, "clone", l.id, "tarn-import", "--storage-class", "any"))
 		l.stopPod()
-		v.wantAnswer(takeover.Return, nil, "@before-tarn.")
+		v.wantAnswer(importing.Return, nil, "@before-tarn.")
 		realhost.Sh(t, "zfs", "destroy", v.dataset+"@%")
 		if got := v.ownProperties(); got != own {
 			t.Errorf("the undo has left\n%s\nwant\n%s", got, own)
@@ -181,8 +181,8 @@ func importBesideNeighbours(t *testing.T) {
 	defer realhost.Sh(t, "rm", exports)
 	realhost.Sh(t, "zpool", "sync")
 	realhost.Sh(t, "zfs", "set", "quota=15M", filepath.Dir(v.dataset))
-	v.wantAnswer(takeover.CheckImport, nil, "can spare only", exports)
-	v.wantAnswer(takeover.Prepare, nil, "can spare only")
+	v.wantAnswer(importing.CheckImport, nil, "can spare only", exports)
+	v.wantAnswer(importing.Prepare, nil, "can spare only")
 }
 
 func importShare(t *testing.T) {
@@ -190,28 +190,28 @@ func importShare(t *testing.T) {
 	v.whileMounted(func(dir string) { keep(t, dir); v.request.Source.Share = dir })
 	before := v.ownProperties()
 	open := must[*os.File](t, "open")(os.Open(v.request.Source.Share))
-	v.wantAnswer(takeover.CheckImport, func(r *takeover.Request) {
+	v.wantAnswer(importing.CheckImport, func(r *importing.Request) {
 		r.Source.Server, r.Source.Share, r.Parameters = "192.0.2.99", "/elsewhere", map[string]string{"backup": "unknown"}
 	}, "does not seem to be this host", "has the mountpoint", "the storage host is using", "backup target")
 	if err := open.Close(); err != nil {
 		t.Fatal(err)
 	}
-	v.wantAnswer(takeover.Prepare, func(r *takeover.Request) { r.GUID = "1" }, "no storage host offers")
-	v.wantAnswer(takeover.Prepare, func(r *takeover.Request) { r.Source.Name = "photos" }, "not named pvc-UUID")
-	v.wantAnswer(takeover.Move, nil, "has undone the import")
+	v.wantAnswer(importing.Prepare, func(r *importing.Request) { r.GUID = "1" }, "no storage host offers")
+	v.wantAnswer(importing.Prepare, func(r *importing.Request) { r.Source.Name = "photos" }, "not named pvc-UUID")
+	v.wantAnswer(importing.Move, nil, "has undone the import")
 
 	l := v.take()
 	if got := realhost.Sh(t, "zfs", "list", "-Ho", "quota,refquota,acltype,sharenfs", l.datasetName()); strings.TrimSpace(got) != "none\t64M\tposix\toff" {
 		t.Errorf("the properties are %q", got)
 	}
-	v.wantAnswer(takeover.CheckImport, func(r *takeover.Request) { r.Cluster = "staging" }, "belongs to the cluster production")
+	v.wantAnswer(importing.CheckImport, func(r *importing.Request) { r.Cluster = "staging" }, "belongs to the cluster production")
 	l.expandTo(128 << 20)
 	removeSnapshot := l.volumeSnapshot("import")
-	v.wantAnswer(takeover.Return, nil, "still published", "a VolumeSnapshot depends")
+	v.wantAnswer(importing.Return, nil, "still published", "a VolumeSnapshot depends")
 	removeSnapshot()
 	l.down()
 	tarn(t, "trash", "restore", "shop/data")
-	v.wantAnswer(takeover.Return, nil, "@before-tarn.")
+	v.wantAnswer(importing.Return, nil, "@before-tarn.")
 	l.remove() // a late deletion must not reach the dataset
 	v.wantFiles(v.request.Source.Share, "data", "kept")
 	if got, want := v.ownProperties(), strings.Replace(before, "64M", "128M", 1); got != want || !strings.Contains(realhost.Sh(t, "exportfs"), v.request.Source.Share) {
@@ -247,28 +247,28 @@ func importTarget(t *testing.T) {
 		return v.ownProperties() + realhost.Sh(t, "cat", foreignBackstore+"/wwn/vpd_unit_serial", foreignBackstore+"/attrib/emulate_tpu", oldACL+"/lun_0/write_protect")
 	}
 	before := state()
-	v.wantAnswer(takeover.CheckImport, func(r *takeover.Request) { r.Source.Share += "2" }, "another iscsiPort", "does not name that target")
+	v.wantAnswer(importing.CheckImport, func(r *importing.Request) { r.Source.Share += "2" }, "another iscsiPort", "does not name that target")
 	realhost.Sh(t, "rmdir", oldGroup+"/np/0.0.0.0:3260")
 	blank := newForeignVolume(t, kinds[3], 6, "-sV", "64M")
 	realhost.Device(t, blank.dataset)
-	blank.wantAnswer(takeover.CheckImport, func(r *takeover.Request) {
+	blank.wantAnswer(importing.CheckImport, func(r *importing.Request) {
 		r.Source.IsDisk, r.Source.Share, r.IsBlock, r.IsHostChosen = true, oldTarget, true, true
 	}, "serves /dev/zvol/"+v.dataset+" instead")
 
 	l := v.take()
 	l.stopPod()
-	v.wantAnswer(takeover.Return, nil, "@before-tarn.")
+	v.wantAnswer(importing.Return, nil, "@before-tarn.")
 	realhost.Sh(t, "zfs", "destroy", v.dataset+"@%") // as that note advises
 	if got := state(); got != before {
 		t.Errorf("the disk has\n%s\nwant\n%s", got, before)
 	}
-	v.do(takeover.Prepare)
+	v.do(importing.Prepare)
 	unrestored := filepath.Dir(oldGroup) + "2"
 	realhost.Sh(t, "mkdir", "-p", unrestored+"/tpgt_1")
-	v.wantAnswer(takeover.Move, nil, "were not saved")
+	v.wantAnswer(importing.Move, nil, "were not saved")
 	realhost.Sh(t, "rmdir", unrestored+"/tpgt_1", unrestored)
-	v.wantAnswer(takeover.Finish, nil, "because Tarn could not") // guests lack targetcli
-	v.wantAnswer(takeover.Return, nil, "is finished")
+	v.wantAnswer(importing.Finish, nil, "because Tarn could not") // guests lack targetcli
+	v.wantAnswer(importing.Return, nil, "is finished")
 	if _, err := os.Stat(filepath.Dir(oldGroup)); err == nil || strings.Contains(realhost.Sh(t, "zfs", "list", "-t", "all"), "@tarn-import") {
 		t.Error("the old target or the safety snapshot is left")
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
-	"github.com/tarn-csi/tarn/pkg/machines/keysave"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/keysave"
 )
 
 func TestAReplacedKeyFileChangesNoTarget(t *testing.T) {

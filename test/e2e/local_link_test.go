@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/blockdev"
+	"github.com/tarn-csi/tarn/pkg/linux/blockdev"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 

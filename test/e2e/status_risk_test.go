@@ -13,8 +13,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/directory/client"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
+	"github.com/tarn-csi/tarn/pkg/directory/subscriber"
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
@@ -74,7 +74,7 @@ func startSecondHost(t *testing.T, address string) {
 	t.Helper()
 	own := must[*certs.Source](t, "open the certificates")(certs.Open(host.Daemon.Dir+"/state/certs/"+certs.HostDir, quiet.Logger()))
 	t.Cleanup(func() { own.Close() })
-	answers := client.Query(deadline(t), client.Options{Servers: []string{realdaemon.Address + ":9806"}, TLS: own.Client})
+	answers := subscriber.Query(deadline(t), subscriber.Options{Servers: []string{realdaemon.Address + ":9806"}, TLS: own.Client})
 	second := server.New(quiet.Logger())
 	second.VisibleZpools = func() []string { return answers[0].VisibleZpools }
 	if err := errors.Join(answers[0].Err, second.Publish([]directory.Report{{Key: directory.Key{Pool: "p", Protocol: "nfs"}, State: directory.Exported, Host: "second"}})); err != nil {

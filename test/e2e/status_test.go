@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
-	"github.com/tarn-csi/tarn/pkg/dispatch/overview"
+	"github.com/tarn-csi/tarn/pkg/cli/dispatch/overview"
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/poll"
 )

@@ -14,7 +14,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/zvol"
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/poll"
 	"github.com/tarn-csi/tarn/test/tree"

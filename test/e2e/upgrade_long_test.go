@@ -12,7 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/configfs"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )

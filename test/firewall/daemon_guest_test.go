@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
@@ -50,7 +50,7 @@ func TestDaemonKeepsTheRulesUntilTheyAreDisabled(t *testing.T) {
 	}
 
 	must(t, os.Mkdir(dir+"/node", 0o700))
-	must(t, record.Store{Dir: dir + "/node"}.SaveStage(&record.Stage{
+	must(t, stagerecord.Store{Dir: dir + "/node"}.SaveStage(&stagerecord.Stage{
 		VolumeID: "tank/old", StagingPath: dir + "/old", Protocol: "nfs", Target: attach.Target{Server: "2001:db8::10", Share: "/old"},
 	}))
 	ip(t, node, "link add bpfin.cali type veth peer name bpfout.cali")

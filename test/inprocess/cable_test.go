@@ -11,9 +11,9 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/datapath/export"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 	"github.com/tarn-csi/tarn/test/poll"

@@ -23,9 +23,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/ephemeral"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
@@ -183,7 +183,7 @@ func (p *pods) left() []string {
 	list = append(list, p.Node.Violations()...)
 	for _, dir := range []string{"state", "chap"} {
 		err := filepath.WalkDir(p.Storage.Dir(dir), func(path string, d fs.DirEntry, err error) error {
-			if err == nil && d.Name() == record.FormattedDir {
+			if err == nil && d.Name() == stagerecord.FormattedDir {
 				return fs.SkipDir // these marks outlive their volumes
 			}
 			if err == nil && (!d.IsDir() || strings.Contains(path, "/ephemeral/")) {

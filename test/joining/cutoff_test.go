@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
-	"github.com/tarn-csi/tarn/pkg/link"
-	"github.com/tarn-csi/tarn/pkg/machines"
-	"github.com/tarn-csi/tarn/pkg/replica/peer"
+	"github.com/tarn-csi/tarn/pkg/fleet/link"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines"
+	"github.com/tarn-csi/tarn/pkg/protect/replica/peer"
 )
 
 // A removed host gets no further roster, so only its clients can end their connections.

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
+	"github.com/tarn-csi/tarn/pkg/auth/kms/provider"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
-	"github.com/tarn-csi/tarn/pkg/kms/provider"
 )
 
 const withCopies = oneHost + `- {name: b, address: 192.0.2.2, pools: [{name: tank}]}

@@ -25,11 +25,11 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
-	"github.com/tarn-csi/tarn/pkg/ha"
-	"github.com/tarn-csi/tarn/pkg/link"
-	"github.com/tarn-csi/tarn/pkg/machines/authority"
-	"github.com/tarn-csi/tarn/pkg/machines/member"
-	"github.com/tarn-csi/tarn/pkg/machines/store"
+	"github.com/tarn-csi/tarn/pkg/fleet/link"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/authority"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/member"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/store"
+	"github.com/tarn-csi/tarn/pkg/protect/ha"
 )
 
 const pairKey = ha.KeyFile

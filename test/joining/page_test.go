@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
-	"github.com/tarn-csi/tarn/pkg/command/join"
-	"github.com/tarn-csi/tarn/pkg/machines/authority"
+	"github.com/tarn-csi/tarn/pkg/cli/join"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/authority"
 	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
 

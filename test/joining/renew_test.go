@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
-	"github.com/tarn-csi/tarn/pkg/machines"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines"
 )
 
 func TestMachinesWorkAfterYearsAndThenRenew(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/machines"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines"
 )
 
 const refusal = "refuses its holder's CA"

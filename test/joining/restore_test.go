@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
-	"github.com/tarn-csi/tarn/pkg/machines"
-	"github.com/tarn-csi/tarn/pkg/machines/authority"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/authority"
 )
 
 const podHost = "hosts:\n- {name: a, address: 192.0.2.1, inCluster: true, pools: [{name: tank}]}\n"

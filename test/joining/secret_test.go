@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/authority"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/store"
 	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/machines/authority"
-	"github.com/tarn-csi/tarn/pkg/machines/store"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
 	"github.com/tarn-csi/tarn/test/poll"
 )

@@ -13,8 +13,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
-	"github.com/tarn-csi/tarn/pkg/command/join"
-	"github.com/tarn-csi/tarn/pkg/machines"
+	"github.com/tarn-csi/tarn/pkg/cli/join"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines"
 )
 
 // fault fails one step: a change of a file, a request or a response. A power cut also fails all later steps, on all machines.

@@ -24,61 +24,61 @@ var layers = [][]string{
 	{"cmd/kubectl-tarn", "cmd/tarn"},
 
 	// The kubectl plugin, and its other end in a pod.
-	{"pkg/plugin/cli"},
-	{"pkg/plugin/answer", "pkg/plugin/describe", "pkg/plugin/discard", "pkg/plugin/followup", "pkg/plugin/importer", "pkg/plugin/survey"},
-	{"pkg/plugin/apply", "pkg/plugin/install", "pkg/plugin/viewer", "pkg/plugin/workloads", "pkg/ui"},
-	{"pkg/plugin/kubectl", "pkg/plugin/unpack", "pkg/remote", "pkg/ui/tunnel"},
+	{"pkg/cli/plugin"},
+	{"pkg/cli/plugin/answer", "pkg/cli/plugin/describe", "pkg/cli/plugin/trialclaim", "pkg/cli/plugin/followup", "pkg/cli/plugin/importer", "pkg/cli/plugin/survey"},
+	{"pkg/cli/plugin/apply", "pkg/cli/plugin/install", "pkg/cli/plugin/viewer", "pkg/cli/plugin/workloads", "pkg/cli/ui"},
+	{"pkg/cli/plugin/kubectl", "pkg/cli/plugin/unpack", "pkg/cli/podexec", "pkg/cli/ui/tunnel"},
 
 	// Commands and the daemon.
-	{"pkg/command/demo", "pkg/command/hasetup", "pkg/command/setup"},
-	{"pkg/command/client", "pkg/command/keybundle", "pkg/daemon"},
+	{"pkg/cli/demo", "pkg/cli/hasetup", "pkg/cli/setup"},
+	{"pkg/cli/client", "pkg/cli/keybundle", "pkg/daemon"},
 	{"pkg/daemon/api", "pkg/daemon/assemble"},
-	{"pkg/dispatch"},
-	{"pkg/dispatch/hostapi", "pkg/dispatch/overview"},
-	{"pkg/bugreport", "pkg/check", "pkg/command/hastatus"},
+	{"pkg/cli/dispatch"},
+	{"pkg/daemon/hostapi", "pkg/cli/dispatch/overview"},
+	{"pkg/diagnose/bugreport", "pkg/diagnose/check", "pkg/cli/hastatus"},
 
 	// The membership of machines.
-	{"pkg/command/join", "pkg/machines/authority"},
-	{"pkg/machines/keysave", "pkg/machines/member"},
-	{"pkg/machines", "pkg/machines/store", "pkg/machines/token"},
+	{"pkg/cli/join", "pkg/fleet/machines/authority"},
+	{"pkg/fleet/machines/keysave", "pkg/fleet/machines/member"},
+	{"pkg/fleet/machines", "pkg/fleet/machines/store", "pkg/fleet/machines/token"},
 
 	// The router.
-	{"pkg/router/view"},
-	{"pkg/router"},
-	{"pkg/router/hosts", "pkg/router/placement"},
+	{"pkg/fleet/router/view"},
+	{"pkg/fleet/router"},
+	{"pkg/fleet/router/hosts", "pkg/fleet/router/placement"},
 
 	// The connection between machines.
-	{"pkg/link"},
+	{"pkg/fleet/link"},
 
 	// The settings that endanger data.
-	{"pkg/risk"},
+	{"pkg/diagnose/risk"},
 
 	// Interfaces to the outside.
-	{"pkg/csi", "pkg/command/keyexport", "pkg/kube/keyservice", "pkg/ha/agent", "pkg/monitoring"},
-	{"pkg/ha/fitness", "pkg/ha/lastgood"},
-	{"pkg/ha/verify", "pkg/rebind", "pkg/rebind/watch"},
-	{"pkg/ha", "pkg/ha/diskagent", "pkg/ha/fence", "pkg/ha/handover", "pkg/ha/stall"},
-	{"pkg/csi/v0", "pkg/config", "pkg/directory/client", "pkg/directory/server", "pkg/kube", "pkg/monitoring/trace"},
-	{"pkg/csi/page", "pkg/directory/wire", "pkg/ha/blockers", "pkg/ha/drbd", "pkg/ha/ocf", "pkg/ha/pacemaker", "pkg/ha/writecache", "proto/csi/v0"},
+	{"pkg/csi", "pkg/cli/keyexport", "pkg/kube/keyservice", "pkg/protect/ha/agent", "pkg/monitoring"},
+	{"pkg/protect/ha/fitness", "pkg/protect/ha/lastgood"},
+	{"pkg/protect/ha/verify", "pkg/protect/rebind", "pkg/protect/rebind/watch"},
+	{"pkg/protect/ha", "pkg/protect/ha/diskagent", "pkg/protect/ha/fencepeer", "pkg/protect/ha/handover", "pkg/protect/ha/stall"},
+	{"pkg/csi/v0", "pkg/config", "pkg/directory/subscriber", "pkg/directory/server", "pkg/kube", "pkg/monitoring/trace"},
+	{"pkg/csi/page", "pkg/directory/wire", "pkg/protect/ha/blockers", "pkg/protect/ha/drbd", "pkg/protect/ha/ocf", "pkg/protect/ha/pacemaker", "pkg/protect/ha/writecache", "proto/csi/v0"},
 
 	// The rules for problems, and the facts that only they need.
-	{"pkg/damage", "pkg/lost"},
+	{"pkg/diagnose/damage", "pkg/diagnose/lost"},
 	{"pkg/status"},
 
 	// Services, which hold the policy.
-	{"pkg/backup/detached", "pkg/backup/discard", "pkg/backup/replace", "pkg/rebind/source", "pkg/takeover/mover"},
-	{"pkg/backup"},
-	{"pkg/backup/capture", "pkg/backup/choices", "pkg/backup/identity", "pkg/backup/restore", "pkg/browse"},
-	{"pkg/backup/incremental"},
-	{"pkg/backup/queue", "pkg/backup/scratch", "pkg/backup/target"},
-	{"pkg/backup/catalog"},
-	{"pkg/lineage"},
-	{"pkg/ephemeral", "pkg/replica", "pkg/replica/served"},
-	{"pkg/replica/fit", "pkg/replica/peer", "pkg/replica/receive", "pkg/replica/send", "pkg/replica/shed"},
-	{"pkg/replica/manifest"},
+	{"pkg/protect/backup/detached", "pkg/protect/backup/discard", "pkg/protect/backup/replace", "pkg/protect/rebind/source", "pkg/controller/importing/mover"},
+	{"pkg/protect/backup"},
+	{"pkg/protect/backup/capture", "pkg/protect/backup/choices", "pkg/protect/backup/identity", "pkg/protect/backup/restore", "pkg/protect/browse"},
+	{"pkg/protect/backup/incremental"},
+	{"pkg/protect/backup/queue", "pkg/protect/backup/scratch", "pkg/protect/backup/target"},
+	{"pkg/protect/backup/catalog"},
+	{"pkg/protect/lineage"},
+	{"pkg/ephemeral", "pkg/protect/replica", "pkg/protect/replica/served"},
+	{"pkg/protect/replica/fit", "pkg/protect/replica/peer", "pkg/protect/replica/receive", "pkg/protect/replica/send", "pkg/protect/replica/shed"},
+	{"pkg/protect/replica/manifest"},
 	{"pkg/controller", "pkg/node/follow", "pkg/node"},
 	{"pkg/node/inspect", "pkg/node/isolate", "pkg/node/paths", "pkg/node/ready", "pkg/node/reconnect", "pkg/node/subscribe", "pkg/node/sweep", "pkg/node/trim", "pkg/node/tune"},
-	{"pkg/node/record"},
+	{"pkg/node/stagerecord"},
 
 	// The parts of the controller.
 	{"pkg/controller/adopt", "pkg/controller/exchange", "pkg/controller/move", "pkg/controller/orphan", "pkg/controller/reassign", "pkg/controller/reconcile"},
@@ -86,7 +86,7 @@ var layers = [][]string{
 	{"pkg/controller/reclaim", "pkg/controller/snapshot"},
 	{"pkg/controller/trash"},
 	{"pkg/controller/destroy", "pkg/controller/publish"},
-	{"pkg/controller/access", "pkg/controller/choose", "pkg/controller/keyring"},
+	{"pkg/controller/localaccess", "pkg/controller/choose", "pkg/controller/keyring"},
 	{"pkg/controller/room"},
 	{"pkg/controller/meter", "pkg/controller/pool"},
 	{"pkg/controller/index", "pkg/controller/listing", "pkg/controller/report"},
@@ -94,18 +94,18 @@ var layers = [][]string{
 	{"pkg/controller/class"},
 
 	// Access to the host.
-	{"pkg/attach/native", "pkg/attach/nfs/forward"},
-	{"pkg/attach/iscsi", "pkg/attach/nfs", "pkg/attach/nvme", "pkg/export/lio", "pkg/export/nfsd", "pkg/export/nvmet", "pkg/export/offline", "pkg/local/fence", "pkg/takeover/oldtarget"},
-	{"pkg/attach", "pkg/attach/iscsi/redirect", "pkg/attach/nvme/handshake", "pkg/backup/restic", "pkg/blockdev", "pkg/export", "pkg/export/configfs", "pkg/export/nfsd/nfsconf", "pkg/export/nvmet/gate", "pkg/export/zvol", "pkg/kms", "pkg/kms/provider", "pkg/local/grant", "pkg/local/procs", "pkg/local/zfsmount", "pkg/zfs"},
-	{"pkg/backup/segmentfs", "pkg/mount", "pkg/zfs/cloning", "pkg/zfs/sendstream", "pkg/zfs/zvoldev"},
-	{"pkg/blockdev/mapper", "pkg/mount/direct"},
-	{"pkg/mount/kernel"},
-	{"pkg/kstat", "pkg/mount/diskio", "pkg/mount/kernel/child"},
+	{"pkg/datapath/attach/local", "pkg/datapath/attach/nfs/forward"},
+	{"pkg/datapath/attach/iscsi", "pkg/datapath/attach/nfs", "pkg/datapath/attach/nvme", "pkg/datapath/export/lio", "pkg/datapath/export/nfsd", "pkg/datapath/export/nvmet", "pkg/datapath/export/localonly", "pkg/datapath/local/fence", "pkg/datapath/export/oldtarget"},
+	{"pkg/datapath/attach", "pkg/datapath/attach/iscsi/redirect", "pkg/datapath/attach/nvme/handshake", "pkg/protect/backup/restic", "pkg/linux/blockdev", "pkg/datapath/export", "pkg/datapath/export/configfs", "pkg/datapath/export/nfsd/nfsconf", "pkg/datapath/export/nvmet/gate", "pkg/datapath/export/zvol", "pkg/auth/kms", "pkg/auth/kms/provider", "pkg/datapath/local/grant", "pkg/linux/procs", "pkg/datapath/local/localmount", "pkg/linux/zfs"},
+	{"pkg/protect/backup/segmentfs", "pkg/linux/mount", "pkg/linux/zfs/cloning", "pkg/linux/zfs/sendstream", "pkg/linux/zfs/zvoldev"},
+	{"pkg/linux/blockdev/mapper", "pkg/linux/mount/direct"},
+	{"pkg/linux/mount/kernel"},
+	{"pkg/linux/kstat", "pkg/linux/mount/diskio", "pkg/linux/mount/kernel/child"},
 
 	// Shared types and helpers.
-	{"pkg/auth/grpctls", "pkg/help", "pkg/yamlout"},
-	{"pkg/auth/certs", "pkg/auth/chap", "pkg/backup/gaps", "pkg/backup/secrets", "pkg/backup/segment", "pkg/config/label", "pkg/takeover"},
-	{"pkg/directory", "pkg/retention", "pkg/volume"},
+	{"pkg/auth/grpctls", "pkg/cli/help", "pkg/base/yamlout"},
+	{"pkg/auth/certs", "pkg/auth/chap", "pkg/protect/backup/gaps", "pkg/protect/backup/secrets", "pkg/protect/backup/segment", "pkg/config/label", "pkg/controller/importing"},
+	{"pkg/directory", "pkg/controller/retention", "pkg/volume"},
 	{"pkg/base/admin", "pkg/base/atomicfile", "pkg/base/hostroot", "pkg/base/input", "pkg/base/limit", "pkg/base/lock", "pkg/base/op", "pkg/base/run"},
 	{"pkg/base/distro", "pkg/base/failpoint", "pkg/base/fault", "pkg/base/lazy", "pkg/base/logtail", "pkg/base/quiet", "pkg/base/retry", "pkg/base/nosignal", "pkg/base/shell", "pkg/base/smallfile", "pkg/base/version"},
 }
@@ -157,7 +157,7 @@ func TestProgramImportsNoTestCode(t *testing.T) {
 
 func TestNoProtobufBelowCSI(t *testing.T) {
 	for file, imports := range readImports(t) {
-		if within(file, "pkg/csi", "pkg/directory/client", "pkg/directory/server", "pkg/directory/wire", "proto") || layerOf(path.Dir(file)) < layerOf("pkg/csi") {
+		if within(file, "pkg/csi", "pkg/directory/subscriber", "pkg/directory/server", "pkg/directory/wire", "proto") || layerOf(path.Dir(file)) < layerOf("pkg/csi") {
 			continue
 		}
 		for _, imported := range imports {

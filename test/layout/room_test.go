@@ -25,33 +25,33 @@ var admitted = map[string]string{
 	"pkg/controller/provision/existing.go Create":  "Guard.Admit, within Guard.WithRoom",
 	"pkg/controller/snapshot/create.go Snapshot":   "Guard.Admit, within Guard.WithRoom",
 
-	"pkg/controller/provision/copy.go Copy":     "Guard.Begin",
-	"pkg/controller/provision/copy.go Snapshot": "Guard.Begin",
-	"pkg/controller/provision/fill.go Create":   "Guard.Begin",
-	"pkg/replica/receive/stream.go Receive":     "Guard.BeginBelow",
+	"pkg/controller/provision/copy.go Copy":         "Guard.Begin",
+	"pkg/controller/provision/copy.go Snapshot":     "Guard.Begin",
+	"pkg/controller/provision/fill.go Create":       "Guard.Begin",
+	"pkg/protect/replica/receive/stream.go Receive": "Guard.BeginBelow",
 
-	"pkg/controller/provision/clone.go SizeSettings":  "Guard.Admit, within Guard.WithRoom",
-	"pkg/controller/provision/expand.go SizeSettings": "Guard.Admit, within Guard.WithRoom",
-	"pkg/controller/provision/fill.go SizeSettings":   "Guard.Begin",
-	"pkg/controller/adopt/replica.go ReserveAgain":    "Guard.CheckReservation",
-	"pkg/controller/trash/guard.go ReserveAgain":      "Guard.Measure, afterwards",
-	"pkg/replica/receive/reserve.go reservation":      "Guard.BeginBelow",
-	"pkg/controller/class/size.go reservation":        "that of each caller of SizeSettings",
-	"pkg/controller/pool/resize.go SizeSettings":      "that of each caller of ReserveAgain",
+	"pkg/controller/provision/clone.go SizeSettings":     "Guard.Admit, within Guard.WithRoom",
+	"pkg/controller/provision/expand.go SizeSettings":    "Guard.Admit, within Guard.WithRoom",
+	"pkg/controller/provision/fill.go SizeSettings":      "Guard.Begin",
+	"pkg/controller/adopt/replica.go ReserveAgain":       "Guard.CheckReservation",
+	"pkg/controller/trash/guard.go ReserveAgain":         "Guard.Measure, afterwards",
+	"pkg/protect/replica/receive/reserve.go reservation": "Guard.BeginBelow",
+	"pkg/controller/class/size.go reservation":           "that of each caller of SizeSettings",
+	"pkg/controller/pool/resize.go SizeSettings":         "that of each caller of ReserveAgain",
 
-	"pkg/controller/adopt/clone_move.go reservation": "none: it omits the property",
-	"pkg/controller/adopt/replica.go SizeSettings":   "none: it only compares",
-	"pkg/controller/pool/regrow.go reservation":      "none: the volume had the reservation before its rollback",
-	"pkg/controller/record/size.go reservation":      "none: the volume had the reservation before its failed expansion",
-	"pkg/controller/trash/guard.go SizeSettings":     "none: it only compares",
-	"pkg/replica/receive/partial.go reservation":     "none: it postpones the property",
-	"pkg/takeover/mover/properties.go reservation":   "none: it omits the property",
+	"pkg/controller/adopt/clone_move.go reservation":           "none: it omits the property",
+	"pkg/controller/adopt/replica.go SizeSettings":             "none: it only compares",
+	"pkg/controller/pool/regrow.go reservation":                "none: the volume had the reservation before its rollback",
+	"pkg/controller/record/size.go reservation":                "none: the volume had the reservation before its failed expansion",
+	"pkg/controller/trash/guard.go SizeSettings":               "none: it only compares",
+	"pkg/protect/replica/receive/partial.go reservation":       "none: it postpones the property",
+	"pkg/controller/importing/mover/properties.go reservation": "none: it omits the property",
 
-	"pkg/backup/capture/read.go CloneReadOnly": "none: the clone has neither data nor a reservation",
-	"pkg/controller/adopt/clone_move.go Clone": "none: the clone has neither data nor a reservation",
-	"pkg/controller/pool/dataset.go Create":    "none: the dataset is empty",
-	"pkg/replica/pool.go Create":               "none: the dataset is empty",
-	"pkg/replica/receive/tidy.go Create":       "none: the dataset is empty",
+	"pkg/protect/backup/capture/read.go CloneReadOnly": "none: the clone has neither data nor a reservation",
+	"pkg/controller/adopt/clone_move.go Clone":         "none: the clone has neither data nor a reservation",
+	"pkg/controller/pool/dataset.go Create":            "none: the dataset is empty",
+	"pkg/protect/replica/pool.go Create":               "none: the dataset is empty",
+	"pkg/protect/replica/receive/tidy.go Create":       "none: the dataset is empty",
 }
 
 // program checks the types of the repository's packages. It reads no other package, so that it needs no compiler, and
@@ -103,7 +103,7 @@ func (p *program) check(dir string) *types.Package {
 }
 
 // specs are the arguments of the methods of zfs.Client that create a dataset or a snapshot.
-var specs = []string{"pkg/zfs.Spec", "pkg/zfs.SnapshotSpec", "pkg/zfs.ReceiveSpec"}
+var specs = []string{"pkg/linux/zfs.Spec", "pkg/linux/zfs.SnapshotSpec", "pkg/linux/zfs.ReceiveSpec"}
 
 // takesSpace reports whether a name is a method that takes space from a pool, or the function that computes a
 // reservation. It also covers each interface with such a method, and a call whose receiver has an unknown type.
@@ -170,7 +170,7 @@ func (p *program) isOfPackage(selector *ast.SelectorExpr) bool {
 func TestSpaceIsTakenThroughRoom(t *testing.T) {
 	p, found := readProgram(t), map[string]bool{}
 	for file := range p.files {
-		if within(file, room, "pkg/zfs", "proto") {
+		if within(file, room, "pkg/linux/zfs", "proto") {
 			continue
 		}
 		for _, name := range p.takers(file) {
@@ -189,7 +189,7 @@ func TestSpaceIsTakenThroughRoom(t *testing.T) {
 
 func TestRuleForSpaceFindsEachKindOfTaker(t *testing.T) {
 	const head = `package planted
-import ("context"; "slices"; "sync/atomic"; "` + module + `pkg/zfs"; "` + module + `pkg/controller/class")
+import ("context"; "slices"; "sync/atomic"; "` + module + `pkg/linux/zfs"; "` + module + `pkg/controller/class")
 type creator interface{ Create(context.Context, zfs.Spec) error }
 type other interface{ Create(context.Context, string) error }
 func f(c context.Context, client *zfs.Client, store creator, o other, hidden *atomic.Pointer[zfs.Client], d zfs.Dataset, values map[string]string) {`

@@ -13,25 +13,25 @@ import (
 // namesALink lists the files that may name udev's link to a zvol, and what they need the name for. None of them
 // opens the link, or gives it to a program or to the kernel to open.
 var namesALink = map[string]string{
-	"pkg/check/lvm.go":                      "a filter for lvm.conf",
-	"pkg/controller/access/machine.go":      "the source for zvol.Opener",
-	"pkg/controller/destroy/destroy.go":     "advice",
-	"pkg/controller/move/drain.go":          "a comparison with the source of an export",
-	"pkg/controller/orphan/export.go":       "a comparison with the source of an export",
-	"pkg/controller/publish/damaged.go":     "a comparison with the source of an export",
-	"pkg/controller/publish/desired.go":     "the source of an export",
-	"pkg/controller/reconcile/early.go":     "hints for zvol.Opener",
-	"pkg/controller/reconcile/keystates.go": "a comparison with the source of an export",
-	"pkg/controller/record/volume.go":       "the source of an export",
-	"pkg/export/zvol/device.go":             "the source of an export",
-	"pkg/takeover/mover/target.go":          "the label of the old driver's backstore",
-	"pkg/takeover/mover/undo.go":            "the label of the old driver's backstore",
+	"pkg/diagnose/check/lvm.go":                "a filter for lvm.conf",
+	"pkg/controller/localaccess/machine.go":    "the source for zvol.Opener",
+	"pkg/controller/destroy/destroy.go":        "advice",
+	"pkg/controller/move/drain.go":             "a comparison with the source of an export",
+	"pkg/controller/orphan/export.go":          "a comparison with the source of an export",
+	"pkg/controller/publish/damaged.go":        "a comparison with the source of an export",
+	"pkg/controller/publish/desired.go":        "the source of an export",
+	"pkg/controller/reconcile/early.go":        "hints for zvol.Opener",
+	"pkg/controller/reconcile/keystates.go":    "a comparison with the source of an export",
+	"pkg/controller/record/volume.go":          "the source of an export",
+	"pkg/datapath/export/zvol/device.go":       "the source of an export",
+	"pkg/controller/importing/mover/target.go": "the label of the old driver's backstore",
+	"pkg/controller/importing/mover/undo.go":   "the label of the old driver's backstore",
 }
 
 // A link in /dev/zvol can be lost, or point to another zvol.
 func TestOnlyZvoldevFindsAZvol(t *testing.T) {
 	for file := range readImports(t) {
-		if within(file, "pkg/zfs/zvoldev") {
+		if within(file, "pkg/linux/zfs/zvoldev") {
 			continue
 		}
 		parsed, err := parser.ParseFile(token.NewFileSet(), path.Join(root, file), nil, 0)

@@ -12,15 +12,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/backup"
-	"github.com/tarn-csi/tarn/pkg/backup/detached"
-	"github.com/tarn-csi/tarn/pkg/backup/target"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/cli/plugin/install"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/importing"
+	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/dispatch/hostapi"
-	"github.com/tarn-csi/tarn/pkg/plugin/install"
-	"github.com/tarn-csi/tarn/pkg/takeover"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/detached"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/target"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakebackup"
 	"github.com/tarn-csi/tarn/test/fake/fakesite"
@@ -105,15 +105,15 @@ func (s *site) startHost(t *testing.T) {
 }
 
 // takeOver only remembers which driver has a dataset. Package mover has its own tests.
-func (s *site) takeOver(_ context.Context, r takeover.Request) (takeover.Answer, error) {
-	answer := takeover.Answer{Dataset: "tank/" + r.Source.Name, GUID: "7", Handle: "tank/" + r.Source.VolumeName()}
+func (s *site) takeOver(_ context.Context, r importing.Request) (importing.Answer, error) {
+	answer := importing.Answer{Dataset: "tank/" + r.Source.Name, GUID: "7", Handle: "tank/" + r.Source.VolumeName()}
 	if _, isMoved := s.moved.Load(r.Source.Name); isMoved {
 		answer.Dataset = rig.Parent + "/" + r.Source.VolumeName()
 	}
 	switch r.Step {
-	case takeover.Move:
+	case importing.Move:
 		s.moved.Store(r.Source.Name, true)
-	case takeover.Return:
+	case importing.Return:
 		s.moved.Delete(r.Source.Name)
 	}
 	return answer, nil

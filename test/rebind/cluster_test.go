@@ -6,7 +6,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/rebind"
+	"github.com/tarn-csi/tarn/pkg/protect/rebind"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

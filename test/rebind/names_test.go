@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/backup"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/backup"
-	"github.com/tarn-csi/tarn/pkg/backup/restore"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/restore"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 

@@ -18,8 +18,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
-	commands "github.com/tarn-csi/tarn/pkg/command/client"
-	"github.com/tarn-csi/tarn/pkg/link"
+	commands "github.com/tarn-csi/tarn/pkg/cli/client"
+	"github.com/tarn-csi/tarn/pkg/fleet/link"
 )
 
 // expire signs the certificate of a role again, with an end in the past.

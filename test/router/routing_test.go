@@ -13,9 +13,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
-	commands "github.com/tarn-csi/tarn/pkg/command/client"
+	commands "github.com/tarn-csi/tarn/pkg/cli/client"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/link"
+	"github.com/tarn-csi/tarn/pkg/fleet/link"
 )
 
 func TestADeadHostAffectsOnlyItsPoolsAndCompleteLists(t *testing.T) {

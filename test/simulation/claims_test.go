@@ -19,9 +19,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/rebind"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs/zvoldev"
+	"github.com/tarn-csi/tarn/pkg/protect/rebind"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 

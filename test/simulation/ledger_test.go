@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/room"
-	"github.com/tarn-csi/tarn/pkg/replica"
+	"github.com/tarn-csi/tarn/pkg/protect/replica"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )

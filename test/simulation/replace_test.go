@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/backup/replace"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/replace"
 )
 
 // This file follows "Replace a claim's data" in docs/restore.md.

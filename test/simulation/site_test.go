@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/rebind"
-	"github.com/tarn-csi/tarn/pkg/rebind/source"
+	"github.com/tarn-csi/tarn/pkg/protect/rebind"
+	"github.com/tarn-csi/tarn/pkg/protect/rebind/source"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )

@@ -17,10 +17,10 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/tarn-csi/tarn/pkg/replica"
-	"github.com/tarn-csi/tarn/pkg/replica/peer"
-	"github.com/tarn-csi/tarn/pkg/replica/served"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/protect/replica"
+	"github.com/tarn-csi/tarn/pkg/protect/replica/peer"
+	"github.com/tarn-csi/tarn/pkg/protect/replica/served"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )

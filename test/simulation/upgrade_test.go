@@ -3,8 +3,8 @@ package simulation
 import (
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // datasetName converts user input into a dataset name. The input can be a dataset name,

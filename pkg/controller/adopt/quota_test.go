@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/controller/adopt"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 

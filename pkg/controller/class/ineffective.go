@@ -1,8 +1,8 @@
 package class
 
 import (
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // IneffectiveProperties describes each requested property that ZFS accepts but does not apply as

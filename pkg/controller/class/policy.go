@@ -7,7 +7,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
-	"github.com/tarn-csi/tarn/pkg/retention"
+	"github.com/tarn-csi/tarn/pkg/controller/retention"
 )
 
 // The parameters of a Policy. They are mutable, and are not part of the stored request.

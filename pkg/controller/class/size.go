@@ -5,8 +5,8 @@ import (
 	"strconv"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // SizeFor returns the size of a new volume. It raises the required size to the filesystem's

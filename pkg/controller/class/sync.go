@@ -1,8 +1,8 @@
 package class
 
 import (
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // ChosenSync is the value of volume.PropSync once a mutable parameter, or an administrator, has chosen the value of sync.

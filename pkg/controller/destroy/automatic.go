@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // destroyWithAutomatic destroys a dataset, unless it has other snapshots than automatic ones. A snapshot

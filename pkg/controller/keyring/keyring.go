@@ -5,9 +5,9 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/tarn-csi/tarn/pkg/auth/kms"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/kms"
 )
 
 // Workers is the number of volumes per pool and KMS that are unlocked or checked concurrently.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // maxAge limits how long a change can go unnoticed if ZFS posts no event for it.

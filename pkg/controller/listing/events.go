@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // scope is the part of a cache that is stale. Each value includes the previous ones.

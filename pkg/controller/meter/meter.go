@@ -9,8 +9,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/kstat"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/kstat"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // maxGap is how long after its period a reading can still start the next period. Rates over a

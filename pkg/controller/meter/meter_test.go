@@ -16,8 +16,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/kstat"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/kstat"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // kernel simulates the datasets and the counters of the zpool tank.

@@ -5,10 +5,10 @@ import (
 	"fmt"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
-// WrapError adds a fault kind and the attempted action to an error from pkg/zfs.
+// WrapError adds a fault kind and the attempted action to an error from pkg/linux/zfs.
 func WrapError(err error, format string, args ...any) error {
 	if err == nil {
 		return nil

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/netip"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // Host provides the operations on the storage host that are not part of the ZFS interface.

@@ -3,7 +3,7 @@ package pool
 import (
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 func TestReserveRemedyWarnsOnlyOfACommandThatCanSetTheSize(t *testing.T) {

@@ -3,10 +3,10 @@ package pool
 import (
 	"context"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
-// ZFS is the part of pkg/zfs that the controller uses.
+// ZFS is the part of pkg/linux/zfs that the controller uses.
 type ZFS interface {
 	Datasets
 	Snapshots

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )

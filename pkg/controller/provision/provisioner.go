@@ -6,6 +6,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/tarn-csi/tarn/pkg/auth/kms"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/destroy"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
@@ -14,7 +15,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/controller/snapshot"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
-	"github.com/tarn-csi/tarn/pkg/kms"
 )
 
 // Config holds the settings and dependencies of a Provisioner.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/datapath/export"
 )
 
 // CloseGate makes a pool reject new connections of a protocol, if its exporter is an export.Gate. Call it before

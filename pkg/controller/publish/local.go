@@ -6,21 +6,21 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/controller/access"
+	"github.com/tarn-csi/tarn/pkg/controller/localaccess"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/export/offline"
+	"github.com/tarn-csi/tarn/pkg/datapath/export"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/localonly"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Local returns the part that manages local access.
-func (pb *Publisher) Local() *access.Local { return pb.cfg.Local }
+func (pb *Publisher) Local() *localaccess.Local { return pb.cfg.Local }
 
-// LocalNodes calls [access.Local.Nodes].
+// LocalNodes calls [localaccess.Local.Nodes].
 func (pb *Publisher) LocalNodes(p *pool.Pool) ([]string, error) { return pb.cfg.Local.Nodes(p) }
 
-// IsLocalOnly calls [access.Local.IsLocalOnly].
+// IsLocalOnly calls [localaccess.Local.IsLocalOnly].
 func (pb *Publisher) IsLocalOnly() bool { return pb.cfg.Local.IsLocalOnly() }
 
 // wayFor keeps the way of an existing publication, because its node may have staged the volume.
@@ -73,7 +73,7 @@ func removeAnyExport(ctx context.Context, r *record.Volume, e export.Exporter) e
 func (pb *Publisher) releaseLocal(ctx context.Context, p *pool.Pool, r *record.Volume, nodes []string, force bool) error {
 	isEnding := func(node string) bool { return slices.Contains(nodes, node) }
 	if pb.IsLocalOnly() && !force && slices.ContainsFunc(r.NetworkNodes(), isEnding) {
-		return fmt.Errorf("%w, or run `tarn unpublish --force` if this host has no export of it", offline.ErrLocalOnly)
+		return fmt.Errorf("%w, or run `tarn unpublish --force` if this host has no export of it", localonly.ErrLocalOnly)
 	}
 	if !pb.cfg.Local.MayHaveUsers(r) || !isEnding(r.LocalNode()) && len(slices.DeleteFunc(r.Nodes(), isEnding)) > 0 {
 		return nil

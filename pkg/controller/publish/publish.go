@@ -10,13 +10,13 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/controller/access"
 	"github.com/tarn-csi/tarn/pkg/controller/choose"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/localaccess"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // Request holds the arguments of Publish.
@@ -100,7 +100,7 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 	if err := pb.checkParentForPublish(ctx, p, rec, !repeated && !wanted.IsReadOnly()); err != nil {
 		return nil, err
 	}
-	contact := access.Contact(p, rec)
+	contact := localaccess.Contact(p, rec)
 	if !wanted.IsLocal() {
 		contact, err = contactFor(ctx, p, rec, exporter, node, req.Capability)
 	}

@@ -7,10 +7,10 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
-	"github.com/tarn-csi/tarn/pkg/controller/access"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/localaccess"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/datapath/export"
 )
 
 // Config holds the settings and dependencies of a Publisher.
@@ -25,7 +25,7 @@ type Config struct {
 	// Exporters is keyed by protocol. A protocol without an exporter is disabled.
 	Exporters map[string]export.Exporter
 	// Local is nil if the host offers no local access.
-	Local   *access.Local
+	Local   *localaccess.Local
 	ZFS     pool.ZFS
 	Host    pool.Host
 	Secrets SecretStore

@@ -14,11 +14,11 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/reassign"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/kube"
-	"github.com/tarn-csi/tarn/pkg/rebind"
-	"github.com/tarn-csi/tarn/pkg/rebind/source"
-	"github.com/tarn-csi/tarn/pkg/replica/manifest"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/protect/rebind"
+	"github.com/tarn-csi/tarn/pkg/protect/rebind/source"
+	"github.com/tarn-csi/tarn/pkg/protect/replica/manifest"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 

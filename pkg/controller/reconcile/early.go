@@ -10,9 +10,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/listing"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
+	"github.com/tarn-csi/tarn/pkg/datapath/export"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs/zvoldev"
 )
 
 // earlyTargets restores the missing disk targets of a pool while the pool is still being

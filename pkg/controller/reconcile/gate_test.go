@@ -13,10 +13,10 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/export/nvmet"
-	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/nvmet"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakenvmet"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/auth/kms"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/kms"
 )
 
 // startInterval is the initial delay before Run retries a failed reconcile.

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/auth/kms"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/kms"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
 )
 

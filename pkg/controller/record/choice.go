@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // Choice records that a claim uses a volume. It is the value of volume.PropChoice. Repositories, notes and calls have

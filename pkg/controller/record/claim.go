@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // Claims records the sizes that users requested for volumes. A requested size can be smaller

@@ -3,7 +3,7 @@ package record
 import (
 	"path"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // Descendants holds all datasets and snapshots below a parent.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // A copied pool lists the volumes that Tarn has destroyed, so that a standby can distinguish them from lost

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // Former holds the facts about a volume that remain true for its replica. The UUID, the

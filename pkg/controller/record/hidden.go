@@ -3,8 +3,8 @@ package record
 import (
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // HiddenSnapshot is an internal snapshot that is destroyed once it is no longer needed.

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // EarlierImports returns the imports of other hosts that a parent dataset has recorded, and whether

@@ -1,8 +1,8 @@
 package record
 
 import (
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // propLocalWrites marks a filesystem that has been published to a local writer. It outlasts the publication.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // Note is the value of volume.PropEvicted and volume.PropExpired. It keeps the next claim from silently starting on an

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // maxOwner is the maximum length of a stored name in bytes. It equals the limit for

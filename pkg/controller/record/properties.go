@@ -3,8 +3,8 @@ package record
 import (
 	"encoding/json"
 
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // IsMarked reports whether Tarn created a dataset or snapshot.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // Restored is the value of volume.PropRestored.

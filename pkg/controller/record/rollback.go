@@ -3,8 +3,8 @@ package record
 import (
 	"encoding/json"
 
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // RollbackMark holds the size and reservation of a zvol during a rollback to a smaller snapshot.

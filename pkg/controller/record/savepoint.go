@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // MaxSavepoints keeps volume.PropSavepoints below maxProperty.

@@ -3,8 +3,8 @@ package record
 import (
 	"encoding/json"
 
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // SnapshotObject names the VolumeSnapshot for which a snapshot was taken.

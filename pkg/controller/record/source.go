@@ -1,8 +1,8 @@
 package record
 
 import (
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // Source is the stored form of a volume.Source.

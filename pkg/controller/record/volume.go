@@ -10,9 +10,9 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs/zvoldev"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
 )
 
 // maxProperty is the maximum length of a ZFS user property value: ZAP_MAXVALUELEN minus the

@@ -3,7 +3,7 @@ package report
 import (
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/kstat"
+	"github.com/tarn-csi/tarn/pkg/linux/kstat"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

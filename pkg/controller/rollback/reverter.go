@@ -5,11 +5,11 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/controller/access"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/localaccess"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/export"
+	"github.com/tarn-csi/tarn/pkg/datapath/export"
 )
 
 // Config holds the dependencies of a Reverter.
@@ -18,7 +18,7 @@ type Config struct {
 	Exporters map[string]export.Exporter
 	ZFS       pool.ZFS
 	Host      pool.Host
-	Local     *access.Local
+	Local     *localaccess.Local
 }
 
 // Reverter plans, applies and finishes rollbacks.

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
 )
 
 // BeginBelow is like Begin for a job that writes below any dataset, such as the parent of a standby. The lease is nil

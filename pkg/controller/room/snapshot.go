@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // Purpose is the reason for a snapshot that Tarn takes by itself. It decides how much free space must remain.

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // WatchSnapshot returns a context that ends with the cause fault.Exhausted if the temporary snapshots of a ZFS pool

@@ -14,8 +14,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/retention"
 	"github.com/tarn-csi/tarn/pkg/controller/room"
-	"github.com/tarn-csi/tarn/pkg/retention"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/retention"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/controller/retention"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // series is a volume with its scheduled snapshots.

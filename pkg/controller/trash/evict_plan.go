@@ -5,7 +5,7 @@ import (
 	"sort"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // trashGraph describes how the tombstones of a pool depend on each other. It decides which

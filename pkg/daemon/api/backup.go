@@ -3,8 +3,8 @@ package api
 import (
 	"context"
 
-	"github.com/tarn-csi/tarn/pkg/backup"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
 )
 
 // BackupCall pairs a call of `tarn backup` with its method, which a command without a daemon runs itself.

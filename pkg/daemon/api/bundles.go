@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
-	"github.com/tarn-csi/tarn/pkg/machines"
-	"github.com/tarn-csi/tarn/pkg/machines/authority"
-	"github.com/tarn-csi/tarn/pkg/machines/keysave"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/authority"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/keysave"
 )
 
 // These are the calls of `tarn keys save` and `tarn keys restore`. They use HolderSocket.

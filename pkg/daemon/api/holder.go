@@ -10,7 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/machines/authority"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/authority"
 )
 
 // HolderSocket returns the socket for the calls that return keys or tokens, or change who is trusted. Sidecars

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
-	"github.com/tarn-csi/tarn/pkg/machines/authority"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/authority"
 )
 
 // These are the calls of `tarn machines`. ListMachines uses SummarySocket, and the others use HolderSocket.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/rebind"
+	"github.com/tarn-csi/tarn/pkg/protect/rebind"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/replica"
+	"github.com/tarn-csi/tarn/pkg/protect/replica"
 )
 
 // These are the calls of the commands below `tarn pool`. A request of type string is the name of a pool.

@@ -5,9 +5,9 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/bugreport"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/router/hosts"
+	"github.com/tarn-csi/tarn/pkg/diagnose/bugreport"
+	"github.com/tarn-csi/tarn/pkg/fleet/router/hosts"
 	"github.com/tarn-csi/tarn/pkg/status"
 )
 

@@ -3,14 +3,14 @@ package assemble
 import (
 	"context"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/attach/iscsi"
-	"github.com/tarn-csi/tarn/pkg/attach/iscsi/redirect"
-	"github.com/tarn-csi/tarn/pkg/attach/nfs"
-	"github.com/tarn-csi/tarn/pkg/attach/nfs/forward"
-	"github.com/tarn-csi/tarn/pkg/attach/nvme"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach/iscsi"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach/iscsi/redirect"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach/nfs"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach/nfs/forward"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach/nvme"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )

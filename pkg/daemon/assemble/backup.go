@@ -6,15 +6,15 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/backup"
-	"github.com/tarn-csi/tarn/pkg/backup/identity"
-	"github.com/tarn-csi/tarn/pkg/backup/secrets"
-	"github.com/tarn-csi/tarn/pkg/backup/target"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/blockdev"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/blockdev"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/identity"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/secrets"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/target"
 )
 
 // Backups builds the backup service for the result of OpenBackupTargets. volumes is nil outside the daemon.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/machines/member"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/member"
 )
 
 // Certs reads the TLS certificates for the directory service. It returns nil if this

@@ -8,15 +8,15 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/export/configfs"
-	"github.com/tarn-csi/tarn/pkg/export/lio"
-	"github.com/tarn-csi/tarn/pkg/export/nfsd"
-	"github.com/tarn-csi/tarn/pkg/export/nvmet"
-	"github.com/tarn-csi/tarn/pkg/export/offline"
-	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/datapath/export"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/lio"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/localonly"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/nfsd"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/nvmet"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/pkg/zfs"
 )
 
 // newExporters returns the exporters of the enabled protocols.
@@ -28,7 +28,7 @@ func newExporters(c config.Config, zvols *zvol.Opener, runner *run.Runner, log l
 	exporters := map[string]export.Exporter{}
 	if c.LocalOnly {
 		for _, protocol := range c.Protocols {
-			exporters[protocol] = offline.Exporter{}
+			exporters[protocol] = localonly.Exporter{}
 		}
 		return exporters, nil
 	}

@@ -8,9 +8,9 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/lock"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/ha"
-	"github.com/tarn-csi/tarn/pkg/ha/lastgood"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/protect/ha"
+	"github.com/tarn-csi/tarn/pkg/protect/ha/lastgood"
 )
 
 // addFailover marks the pools that ha.yaml gives to Pacemaker. A broken file must not stop the volumes,

@@ -6,7 +6,7 @@ import (
 	"testing/fstest"
 
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
-	"github.com/tarn-csi/tarn/pkg/ha"
+	"github.com/tarn-csi/tarn/pkg/protect/ha"
 )
 
 func TestOnlyThePoolOfTheClusterIsGuarded(t *testing.T) {

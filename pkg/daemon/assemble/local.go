@@ -5,10 +5,10 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/controller/access"
-	"github.com/tarn-csi/tarn/pkg/export/zvol"
-	"github.com/tarn-csi/tarn/pkg/local/fence"
-	"github.com/tarn-csi/tarn/pkg/local/grant"
+	"github.com/tarn-csi/tarn/pkg/controller/localaccess"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/datapath/local/fence"
+	"github.com/tarn-csi/tarn/pkg/datapath/local/grant"
 )
 
 // Fence returns the part of local access that the controller and the node service share.
@@ -16,7 +16,7 @@ func Fence(c config.Config, runner *run.Runner, log logrus.FieldLogger) fence.Fe
 	return fence.Fence{Grants: grant.Store{Dir: c.GrantDir()}, Runner: runner, Log: log}
 }
 
-func newLocal(c config.Config, zvols *zvol.Opener, runner *run.Runner, log logrus.FieldLogger) *access.Local {
-	machine := access.Linux{Fence: Fence(c, runner, log), Zvols: zvols}
-	return &access.Local{IsOnlyWay: c.LocalOnly, Grants: machine.Grants, Machine: machine}
+func newLocal(c config.Config, zvols *zvol.Opener, runner *run.Runner, log logrus.FieldLogger) *localaccess.Local {
+	machine := localaccess.Linux{Fence: Fence(c, runner, log), Zvols: zvols}
+	return &localaccess.Local{IsOnlyWay: c.LocalOnly, Grants: machine.Grants, Machine: machine}
 }

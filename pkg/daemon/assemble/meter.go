@@ -6,8 +6,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/meter"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/kstat"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/kstat"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // Meter returns a meter for the configured pools, which it reads with list.

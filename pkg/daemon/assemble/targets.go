@@ -3,11 +3,11 @@ package assemble
 import (
 	"path/filepath"
 
-	"github.com/tarn-csi/tarn/pkg/backup/restic"
-	"github.com/tarn-csi/tarn/pkg/backup/secrets"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/check"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/diagnose/check"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/restic"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/secrets"
 )
 
 // BackupTargets gives access to the configured targets.

@@ -11,13 +11,13 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Disk is a disk whose filesystem is mounted at its staging path.
 type Disk struct {
-	Stage  *record.Stage
+	Stage  *stagerecord.Stage
 	FSType string
 	// Conditions come from the mount table and from sysfs.
 	Conditions []volume.Condition
@@ -27,7 +27,7 @@ type Disk struct {
 type Node interface {
 	MountedDisks(ctx context.Context) ([]Disk, error)
 	// LockStagingPath returns a Runner for background work that excludes the staging and unstaging at a path.
-	LockStagingPath(what string, stage *record.Stage) op.Runner
+	LockStagingPath(what string, stage *stagerecord.Stage) op.Runner
 }
 
 // Inspector examines the filesystems of one node.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -20,7 +20,7 @@ type fakeNode struct {
 
 func (n *fakeNode) MountedDisks(context.Context) ([]Disk, error) { return n.disks, nil }
 
-func (n *fakeNode) LockStagingPath(string, *record.Stage) op.Runner {
+func (n *fakeNode) LockStagingPath(string, *stagerecord.Stage) op.Runner {
 	return func(ctx context.Context, fn func(context.Context) error) error {
 		if n.isBusy {
 			return fault.New(fault.Busy, "a trim is running")
@@ -31,7 +31,7 @@ func (n *fakeNode) LockStagingPath(string, *record.Stage) op.Runner {
 
 func TestAFaultLastsUntilTheDiskIsStagedAgain(t *testing.T) {
 	disk := func(id, fsType string, conditions ...volume.Condition) Disk {
-		return Disk{&record.Stage{VolumeID: id, StagingPath: "/" + id}, fsType, conditions}
+		return Disk{&stagerecord.Stage{VolumeID: id, StagingPath: "/" + id}, fsType, conditions}
 	}
 	node := &fakeNode{disks: []Disk{disk("errors", "ext4", volume.Condition{}), disk("ext4", "ext4"), disk("dead", "xfs"), disk("xfs", "xfs"), disk("gone", "xfs")}}
 	in, answers := New(node), map[string]error{"/dead": syscall.EIO, "/xfs": nil, "/gone": syscall.ENOENT}

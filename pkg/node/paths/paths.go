@@ -14,7 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 )
 
 const (
@@ -29,13 +29,13 @@ const (
 // Node is the part of the node service that a Keeper uses.
 type Node interface {
 	// Stages returns the stage records of all volumes.
-	Stages() ([]*record.Stage, error)
+	Stages() ([]*stagerecord.Stage, error)
 	// IsBusy reports whether a call is changing the volume.
 	IsBusy(volumeID string) bool
 	// RestorePaths does nothing for a stage that is gone or outdated.
-	RestorePaths(ctx context.Context, stage *record.Stage) error
+	RestorePaths(ctx context.Context, stage *stagerecord.Stage) error
 	// MissingPaths returns the portals that a working disk lacks.
-	MissingPaths(ctx context.Context, stage *record.Stage) ([]string, error)
+	MissingPaths(ctx context.Context, stage *stagerecord.Stage) ([]string, error)
 }
 
 // Keeper keeps the paths of one node. It is safe for concurrent use.
@@ -62,7 +62,7 @@ func (k *Keeper) Missing() map[string][]string {
 }
 
 // Notify must be called after a stage record was saved. It does not block.
-func (k *Keeper) Notify(stage *record.Stage) {
+func (k *Keeper) Notify(stage *stagerecord.Stage) {
 	if stage.Target.NeedsPathKeeper() {
 		select {
 		case k.staged <- struct{}{}:
@@ -96,7 +96,7 @@ func (k *Keeper) pass(ctx context.Context) bool {
 	if err != nil {
 		return true
 	}
-	newest := map[string]*record.Stage{} // a volume can have an outdated record at another staging path
+	newest := map[string]*stagerecord.Stage{} // a volume can have an outdated record at another staging path
 	for _, s := range stages {
 		if other := newest[s.VolumeID]; s.Target.NeedsPathKeeper() && (other == nil || other.Generation < s.Generation) {
 			newest[s.VolumeID] = s
@@ -117,7 +117,7 @@ func (k *Keeper) pass(ctx context.Context) bool {
 	return len(current) > 0
 }
 
-func (k *Keeper) keep(ctx context.Context, stage *record.Stage) {
+func (k *Keeper) keep(ctx context.Context, stage *stagerecord.Stage) {
 	limited, cancel := context.WithTimeout(ctx, restoreTimeout)
 	defer cancel()
 	err := k.node.RestorePaths(limited, stage)

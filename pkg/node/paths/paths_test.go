@@ -11,26 +11,26 @@ import (
 
 	"github.com/sirupsen/logrus/hooks/test"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 )
 
 type fakeNode struct {
 	sync.Mutex
-	stages   []*record.Stage
+	stages   []*stagerecord.Stage
 	listings int
 	err      error
 }
 
-func (n *fakeNode) Stages() ([]*record.Stage, error) {
+func (n *fakeNode) Stages() ([]*stagerecord.Stage, error) {
 	n.Lock()
 	defer n.Unlock()
 	n.listings++
 	return n.stages, nil
 }
 
-func (n *fakeNode) RestorePaths(context.Context, *record.Stage) error {
+func (n *fakeNode) RestorePaths(context.Context, *stagerecord.Stage) error {
 	n.Lock()
 	defer n.Unlock()
 	return n.err
@@ -40,7 +40,7 @@ func (n *fakeNode) IsBusy(string) bool {
 	return errors.Is(n.RestorePaths(context.Background(), nil), fault.Busy)
 }
 
-func (n *fakeNode) MissingPaths(ctx context.Context, s *record.Stage) ([]string, error) {
+func (n *fakeNode) MissingPaths(ctx context.Context, s *stagerecord.Stage) ([]string, error) {
 	if n.RestorePaths(ctx, s) == nil {
 		return nil, nil
 	}
@@ -48,9 +48,9 @@ func (n *fakeNode) MissingPaths(ctx context.Context, s *record.Stage) ([]string,
 }
 
 func TestKeeperWorksOnlyWhileAVolumeNeedsIt(t *testing.T) {
-	plain := &record.Stage{VolumeID: "plain", Target: attach.Target{Portals: []string{"a"}}}
-	several := &record.Stage{VolumeID: "several", Target: attach.Target{Portals: []string{"b"}, Multipath: true}}
-	nvme := &record.Stage{VolumeID: "nvme", Target: attach.Target{Portals: []string{"c"}, NQN: "nqn"}}
+	plain := &stagerecord.Stage{VolumeID: "plain", Target: attach.Target{Portals: []string{"a"}}}
+	several := &stagerecord.Stage{VolumeID: "several", Target: attach.Target{Portals: []string{"b"}, Multipath: true}}
+	nvme := &stagerecord.Stage{VolumeID: "nvme", Target: attach.Target{Portals: []string{"c"}, NQN: "nqn"}}
 	refused := errors.New("refused")
 	synctest.Test(t, func(t *testing.T) {
 		n := &fakeNode{}
@@ -58,7 +58,7 @@ func TestKeeperWorksOnlyWhileAVolumeNeedsIt(t *testing.T) {
 		k := New(n, log)
 		go k.Run(t.Context())
 		for i, step := range []struct {
-			stage   *record.Stage
+			stage   *stagerecord.Stage
 			err     error
 			missing string
 			lines   int
@@ -71,7 +71,7 @@ func TestKeeperWorksOnlyWhileAVolumeNeedsIt(t *testing.T) {
 			{plain, refused, "map[]", 4},
 		} {
 			n.Lock()
-			n.stages, n.err, n.listings = []*record.Stage{step.stage}, step.err, 0
+			n.stages, n.err, n.listings = []*stagerecord.Stage{step.stage}, step.err, 0
 			n.Unlock()
 			k.Notify(step.stage)
 			time.Sleep(time.Minute)

@@ -11,17 +11,17 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 )
 
 // Config holds the dependencies of a Checker.
 type Config struct {
 	// Attachers are keyed by protocol. A node with localOnly has none.
 	Attachers map[string]attach.Attacher
-	Records   record.Store
+	Records   stagerecord.Store
 	// IsStorageHost reports whether this machine has pools, whose volumes need no protocol.
 	IsStorageHost func() (bool, error)
 	Log           logrus.FieldLogger
@@ -79,7 +79,7 @@ func (c *Checker) checkStaged(missing map[string]error) error {
 	}
 	var errs []error
 	for _, protocol := range slices.Sorted(maps.Keys(missing)) {
-		usesProtocol := func(s *record.Stage) bool { return s.Protocol == protocol && !s.Target.IsLocal() }
+		usesProtocol := func(s *stagerecord.Stage) bool { return s.Protocol == protocol && !s.Target.IsLocal() }
 		if i := slices.IndexFunc(stages, usesProtocol); i >= 0 {
 			errs = append(errs, fault.New(fault.Unavailable, "volume %s is staged on this node, but %w", stages[i].VolumeID, missing[protocol]))
 		}

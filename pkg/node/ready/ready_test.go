@@ -10,8 +10,8 @@ import (
 
 	"github.com/sirupsen/logrus/hooks/test"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 )
 
 type attacher struct {
@@ -29,7 +29,7 @@ var (
 func newChecker(t *testing.T, attachers map[string]attach.Attacher, isStorageHost bool) (*Checker, *test.Hook) {
 	t.Helper()
 	log, entries := test.NewNullLogger()
-	records := record.Store{Dir: t.TempDir()}
+	records := stagerecord.Store{Dir: t.TempDir()}
 	if err := records.Open(); err != nil {
 		t.Fatal(err)
 	}
@@ -39,13 +39,13 @@ func newChecker(t *testing.T, attachers map[string]attach.Attacher, isStorageHos
 func TestANodeIsReadyIfItCanServeAVolume(t *testing.T) {
 	type protocols = map[string]attach.Attacher
 	onlyNFS, neither := protocols{"nfs": attacher{}, "iscsi": noISCSI}, protocols{"nfs": noNFS, "iscsi": noISCSI}
-	share := &record.Stage{Protocol: "nfs", Target: attach.Target{Server: "192.0.2.10", Share: "/tank/a"}}
-	disk := &record.Stage{Protocol: "iscsi", Target: attach.Target{IQN: "iqn.2026-01.example:a"}}
-	localDisk := &record.Stage{Protocol: "iscsi", Target: attach.Target{Dataset: "tank/csi/a"}}
+	share := &stagerecord.Stage{Protocol: "nfs", Target: attach.Target{Server: "192.0.2.10", Share: "/tank/a"}}
+	disk := &stagerecord.Stage{Protocol: "iscsi", Target: attach.Target{IQN: "iqn.2026-01.example:a"}}
+	localDisk := &stagerecord.Stage{Protocol: "iscsi", Target: attach.Target{Dataset: "tank/csi/a"}}
 	for name, c := range map[string]struct {
 		attachers     protocols
 		isStorageHost bool
-		staged        *record.Stage
+		staged        *stagerecord.Stage
 		want          string
 	}{
 		"all protocols":                       {attachers: protocols{"nfs": attacher{}, "iscsi": attacher{}}, staged: disk},

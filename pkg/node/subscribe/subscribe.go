@@ -14,7 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -65,7 +65,7 @@ func New(hosts map[string][]string, table Table, log logrus.FieldLogger) *Pools 
 }
 
 // Run starts and ends the subscriptions until ctx ends. stages returns the node's stage records.
-func (p *Pools) Run(ctx context.Context, stages func() ([]*record.Stage, error), follow Follow) {
+func (p *Pools) Run(ctx context.Context, stages func() ([]*stagerecord.Stage, error), follow Follow) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	start := func(pool string, s *subscription) {
@@ -97,7 +97,7 @@ func (p *Pools) Run(ctx context.Context, stages func() ([]*record.Stage, error),
 }
 
 // scan marks the pools with a stage record as used. After an error, it marks all pools.
-func (p *Pools) scan(stages func() ([]*record.Stage, error)) error {
+func (p *Pools) scan(stages func() ([]*stagerecord.Stage, error)) error {
 	records, err := stages()
 	staged := map[string]bool{}
 	for _, r := range records {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/directory"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 )
 
 // world is a table, the stage records, and hosts that take a second to answer and to disconnect.
@@ -26,12 +26,12 @@ type world struct {
 	ending chan struct{}
 
 	mu      sync.Mutex
-	records []*record.Stage
+	records []*stagerecord.Stage
 	err     error
 	current map[string]bool
 }
 
-func start(t *testing.T, records ...*record.Stage) *world {
+func start(t *testing.T, records ...*stagerecord.Stage) *world {
 	w := &world{t: t, records: records, current: map[string]bool{}, ending: make(chan struct{}, 9)}
 	w.pools = New(map[string][]string{"a": {"1", "2"}, "b": {"2", "3"}}, w, quiet.Logger())
 	var running sync.WaitGroup
@@ -46,7 +46,7 @@ func (w *world) locked(f func()) {
 	f()
 }
 
-func (w *world) stages() (records []*record.Stage, err error) {
+func (w *world) stages() (records []*stagerecord.Stage, err error) {
 	w.locked(func() { records, err = w.records, w.err })
 	return records, err
 }
@@ -94,7 +94,7 @@ func (w *world) wantAfter(d time.Duration, want string) {
 
 func TestRecordsKeepASubscription(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := start(t, &record.Stage{VolumeID: "a/x"}, &record.Stage{VolumeID: "unlisted/x"})
+		w := start(t, &stagerecord.Stage{VolumeID: "a/x"}, &stagerecord.Stage{VolumeID: "unlisted/x"})
 		w.wantAfter(2*time.Second, "a")
 		w.wantAfter(time.Hour, "a")
 		w.locked(func() { w.records, w.err = nil, errors.New("unreadable") })

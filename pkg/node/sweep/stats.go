@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 )
 
 // Stats holds the results of the last periodic sweep and the totals since startup.
@@ -52,7 +52,7 @@ func (s *Sweeper) countStaged() {
 }
 
 // countDirect returns the value of Stats.Direct.
-func (s *Sweeper) countDirect(records []*record.Stage) map[string]int {
+func (s *Sweeper) countDirect(records []*stagerecord.Stage) map[string]int {
 	direct := map[string]int{}
 	for _, r := range records {
 		if !s.cfg.Follows(r.Pool()) {

@@ -11,10 +11,10 @@ import (
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 )
 
 const (
@@ -36,7 +36,7 @@ const (
 type Config struct {
 	// Attachers are keyed by protocol. Only an attach.DiskAttacher can have orphans.
 	Attachers map[string]attach.Attacher
-	Records   record.Store
+	Records   stagerecord.Store
 	// Operations must be the table in which the node service locks targets.
 	Operations *op.Table
 	// Release removes whatever the node has stacked on an orphan's disk, unless it is mounted.

@@ -7,9 +7,9 @@ import (
 
 	logtest "github.com/sirupsen/logrus/hooks/test"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 )
 
@@ -31,7 +31,7 @@ func TestSweepDoesNotRaceWithAStage(t *testing.T) {
 	must(err)
 	log, logged := logtest.NewNullLogger()
 	cfg := Config{
-		Attachers: map[string]attach.Attacher{"cable": attacher}, Records: record.Store{Dir: t.TempDir()}, Operations: op.NewTable(),
+		Attachers: map[string]attach.Attacher{"cable": attacher}, Records: stagerecord.Store{Dir: t.TempDir()}, Operations: op.NewTable(),
 		Release: func(context.Context, attach.Target) error { return nil }, Log: log,
 	}
 	s := New(cfg)
@@ -53,7 +53,7 @@ func TestSweepDoesNotRaceWithAStage(t *testing.T) {
 	if entry := logged.LastEntry(); entry != nil {
 		t.Errorf("a running stage was logged: %s", entry.Message)
 	}
-	staged := &record.Stage{VolumeID: "tank/a", StagingPath: "/staging", Target: target}
+	staged := &stagerecord.Stage{VolumeID: "tank/a", StagingPath: "/staging", Target: target}
 	must(cfg.Records.SaveStage(staged))
 	if !survives() {
 		t.Error("the record that was written since the listing does not count")

@@ -13,8 +13,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -36,13 +36,13 @@ type Filesystems interface {
 // Node is the part of the node service that a Trimmer uses.
 type Node interface {
 	// Stages returns the stage records of all volumes.
-	Stages() ([]*record.Stage, error)
+	Stages() ([]*stagerecord.Stage, error)
 	// LockStagingPath returns a Runner for background work that excludes the staging and unstaging
 	// at a path.
-	LockStagingPath(what string, stage *record.Stage) op.Runner
+	LockStagingPath(what string, stage *stagerecord.Stage) op.Runner
 	// StagedMount returns the mount of a volume's disk at its staging path. It returns
 	// fault.NotFound if the path has no such mount, and fault.Unavailable if the server is unreachable.
-	StagedMount(ctx context.Context, stage *record.Stage) (mount.Info, error)
+	StagedMount(ctx context.Context, stage *stagerecord.Stage) (mount.Info, error)
 }
 
 // Stats holds the totals since startup.
@@ -92,10 +92,10 @@ func (t *Trimmer) Run(ctx context.Context) {
 	})
 }
 
-func (t *Trimmer) trimDue(ctx context.Context, stages []*record.Stage) {
-	writable := map[string][]*record.Stage{} // by serial, because a disk can have several staging paths
+func (t *Trimmer) trimDue(ctx context.Context, stages []*stagerecord.Stage) {
+	writable := map[string][]*stagerecord.Stage{} // by serial, because a disk can have several staging paths
 	for _, s := range stages {
-		if s.Kind() == volume.Disk && !s.IsBlock() && !s.ReadOnly && s.State != record.StateFormatting {
+		if s.Kind() == volume.Disk && !s.IsBlock() && !s.ReadOnly && s.State != stagerecord.StateFormatting {
 			writable[s.Target.Serial] = append(writable[s.Target.Serial], s)
 		}
 	}
@@ -109,7 +109,7 @@ func (t *Trimmer) trimDue(ctx context.Context, stages []*record.Stage) {
 }
 
 // trimAtAnyPath skips the records whose mount is gone, as after a reboot.
-func (t *Trimmer) trimAtAnyPath(ctx context.Context, stages []*record.Stage) (bytes int64, err error) {
+func (t *Trimmer) trimAtAnyPath(ctx context.Context, stages []*stagerecord.Stage) (bytes int64, err error) {
 	for _, stage := range stages {
 		if bytes, err = t.trim(ctx, stage); !errors.Is(err, fault.NotFound) {
 			break
@@ -120,7 +120,7 @@ func (t *Trimmer) trimAtAnyPath(ctx context.Context, stages []*record.Stage) (by
 
 // trim trims one filesystem. After each step it pauses for as long as the step took, which leaves
 // half of the time to the workloads.
-func (t *Trimmer) trim(ctx context.Context, stage *record.Stage) (int64, error) {
+func (t *Trimmer) trim(ctx context.Context, stage *stagerecord.Stage) (int64, error) {
 	plan, err := withMount(ctx, t.node, stage, t.filesystems.PlanTrim)
 	if err != nil {
 		return 0, err
@@ -144,7 +144,7 @@ func (t *Trimmer) trim(ctx context.Context, stage *record.Stage) (int64, error) 
 }
 
 // withMount locks a staging path, and calls step with its writable mount.
-func withMount[T any](ctx context.Context, node Node, stage *record.Stage, step func(context.Context, mount.Info) (T, error)) (T, error) {
+func withMount[T any](ctx context.Context, node Node, stage *stagerecord.Stage, step func(context.Context, mount.Info) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	return op.Get(ctx, node.LockStagingPath("trim", stage), func(ctx context.Context) (result T, err error) {

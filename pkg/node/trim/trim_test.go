@@ -11,20 +11,20 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
-	"github.com/tarn-csi/tarn/pkg/mount"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // host is a node whose disks have 2.5 GiB. A step takes a second and frees 100 bytes.
 type host struct {
 	table  *op.Table
-	stages []*record.Stage
+	stages []*stagerecord.Stage
 
 	mu sync.Mutex
 	// mountErrs and trimErrs are keyed by staging path.
@@ -32,25 +32,25 @@ type host struct {
 	steps               []string
 }
 
-func newHost(stages ...*record.Stage) *host {
+func newHost(stages ...*stagerecord.Stage) *host {
 	return &host{table: op.NewTable(), stages: stages, mountErrs: map[string]error{}, trimErrs: map[string]error{}}
 }
 
-func disk(name string) *record.Stage {
-	return &record.Stage{VolumeID: "tank/" + name, StagingPath: name, Protocol: volume.ISCSI, Type: volume.Mount.String(), Target: attach.Target{Serial: name}}
+func disk(name string) *stagerecord.Stage {
+	return &stagerecord.Stage{VolumeID: "tank/" + name, StagingPath: name, Protocol: volume.ISCSI, Type: volume.Mount.String(), Target: attach.Target{Serial: name}}
 }
 
-func (h *host) Stages() ([]*record.Stage, error) { return h.stages, nil }
+func (h *host) Stages() ([]*stagerecord.Stage, error) { return h.stages, nil }
 
 func (h *host) PlanTrim(context.Context, mount.Info) (mount.TrimPlan, error) {
 	return mount.TrimPlan{StepBytes: 1 << 30, TotalBytes: 5 << 29}, nil
 }
 
-func (h *host) LockStagingPath(what string, s *record.Stage) op.Runner {
+func (h *host) LockStagingPath(what string, s *stagerecord.Stage) op.Runner {
 	return h.table.Runner(op.Spec{What: what, Keys: []string{s.StagingPath}, Background: true, Wait: 5 * time.Second})
 }
 
-func (h *host) StagedMount(_ context.Context, s *record.Stage) (mount.Info, error) {
+func (h *host) StagedMount(_ context.Context, s *stagerecord.Stage) (mount.Info, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return mount.Info{Target: s.StagingPath, SuperOptions: strings.Split(s.StagingPath, ",")}, h.mountErrs[s.StagingPath]
@@ -85,7 +85,7 @@ func (h *host) wantSteps(t *testing.T, want ...string) {
 func TestOnlyWritableFilesystemsOnDisksAreTrimmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		raw, reader, unfinished, shared := disk("raw"), disk("reader"), disk("unfinished"), disk("shared")
-		raw.Type, reader.ReadOnly, unfinished.State, shared.Protocol = volume.Block.String(), true, record.StateFormatting, volume.NFS
+		raw.Type, reader.ReadOnly, unfinished.State, shared.Protocol = volume.Block.String(), true, stagerecord.StateFormatting, volume.NFS
 		h := newHost(disk("b"), raw, reader, unfinished, shared, disk("a"), disk("a"))
 		began := time.Now()
 		if got, want := h.trimNow(t.Context()), (Stats{Trimmed: 2, Bytes: 600}); got != want {

@@ -15,8 +15,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tarn-csi/tarn/pkg/backup/restic"
-	"github.com/tarn-csi/tarn/pkg/backup/segment"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/restic"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/segment"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

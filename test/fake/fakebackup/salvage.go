@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/tarn-csi/tarn/pkg/backup/gaps"
-	"github.com/tarn-csi/tarn/pkg/backup/restic"
-	"github.com/tarn-csi/tarn/pkg/backup/segment"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/gaps"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/restic"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/segment"
 )
 
 // A fake snapshot has one piece, which is named by its text. Its salvage therefore gives all or nothing.

@@ -10,11 +10,11 @@ import (
 	"math"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/backup/gaps"
-	"github.com/tarn-csi/tarn/pkg/backup/restic"
-	"github.com/tarn-csi/tarn/pkg/backup/segment"
-	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/pkg/zfs/sendstream"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs/sendstream"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/gaps"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/restic"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/segment"
 )
 
 // The text of a fake disk lies within its first segment.

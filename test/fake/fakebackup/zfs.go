@@ -10,9 +10,9 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/tarn-csi/tarn/pkg/backup/restic"
-	"github.com/tarn-csi/tarn/pkg/zfs"
-	"github.com/tarn-csi/tarn/pkg/zfs/zvoldev"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs/zvoldev"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/restic"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
 

@@ -23,7 +23,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	api "k8s.io/kms/apis/v2"
 
-	"github.com/tarn-csi/tarn/pkg/kms"
+	"github.com/tarn-csi/tarn/pkg/auth/kms"
 )
 
 // Behavior selects the plugin's faults. The zero value is a correct plugin.

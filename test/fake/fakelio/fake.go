@@ -16,7 +16,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/tarn-csi/tarn/pkg/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/configfs"
 )
 
 // FS is the configfs. It is safe for concurrent use.

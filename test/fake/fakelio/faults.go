@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
-	"github.com/tarn-csi/tarn/pkg/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/configfs"
 )
 
 // Op describes a configfs operation, which may be a read.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/tarn-csi/tarn/pkg/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/configfs"
 )
 
 // node is a configfs item, group, attribute or link. An operation whose function is nil is

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/configfs"
 )
 
 // Tree lists the items below dir, one per line, without statistics. It includes the value of

@@ -16,7 +16,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/export/nfsd"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/nfsd"
 )
 
 // Host is a storage host whose files lie below a directory. It is safe for

@@ -4,7 +4,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
 )
 
 // Top returns the newest mount at target.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/attach"
-	"github.com/tarn-csi/tarn/pkg/attach/nfs"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach/nfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/attach/iscsi"
-	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach/iscsi"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )

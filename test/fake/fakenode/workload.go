@@ -8,7 +8,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
 

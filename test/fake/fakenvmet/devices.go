@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tarn-csi/tarn/pkg/blockdev/mapper"
+	"github.com/tarn-csi/tarn/pkg/linux/blockdev/mapper"
 )
 
 const mapperMajor = 253

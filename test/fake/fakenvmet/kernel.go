@@ -10,10 +10,10 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tarn-csi/tarn/pkg/blockdev"
-	"github.com/tarn-csi/tarn/pkg/blockdev/mapper"
-	"github.com/tarn-csi/tarn/pkg/export/nvmet"
-	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/nvmet"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/linux/blockdev"
+	"github.com/tarn-csi/tarn/pkg/linux/blockdev/mapper"
 )
 
 // Kernel is a storage host. Change its fields only between calls.

@@ -18,7 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
-	"github.com/tarn-csi/tarn/pkg/link"
+	"github.com/tarn-csi/tarn/pkg/fleet/link"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // Bookmark marks a snapshot under a short name. It is not a command.

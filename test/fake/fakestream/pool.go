@@ -1,5 +1,5 @@
 // Package fakestream simulates a ZFS pool for the tests of replication. It models snapshots, clones, keys and
-// resumable streams, but neither space nor mounts. The scenarios in pkg/replica also run on real ZFS.
+// resumable streams, but neither space nor mounts. The scenarios in pkg/protect/replica also run on real ZFS.
 package fakestream
 
 import (
@@ -10,7 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // counter provides GUIDs and transaction groups.

@@ -11,7 +11,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // begin is the start of a stream. The fields up to From are those of a real stream.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // Create implements controller.ZFS. If a value is invalid, nothing is created.

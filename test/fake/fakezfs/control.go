@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // This file simulates outside events: administrators, backup tools, nodes and power loss.

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // Call describes a method call for Observe.

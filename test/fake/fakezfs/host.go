@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // Available implements controller.Host.

@@ -3,7 +3,7 @@ package fakezfs
 import (
 	"context"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // Inherited implements controller.ZFS.

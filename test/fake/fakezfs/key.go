@@ -5,7 +5,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // setRawKey makes a new dataset an encryption root, unless key is nil.

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // Promote implements controller.ZFS.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // Snapshot implements controller.ZFS.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // PoolState implements controller.Watcher. It does not block on a suspended pool.

@@ -18,11 +18,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/tarn-csi/tarn/pkg/auth/kms"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 	"github.com/tarn-csi/tarn/pkg/controller/keyring"
-	"github.com/tarn-csi/tarn/pkg/kms"
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
 	"github.com/tarn-csi/tarn/test/inprocess"
@@ -224,7 +224,7 @@ func (w *fakes) State() ([]string, error) {
 func filesBelow(dir string) ([]string, error) {
 	var list []string
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.Name() == record.FormattedDir {
+		if err == nil && d.Name() == stagerecord.FormattedDir {
 			return fs.SkipDir // these marks outlive their volumes
 		}
 		if errors.Is(err, fs.ErrNotExist) || filepath.Base(path) == "keys.lock" { // all keys share this file

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 
-	"github.com/tarn-csi/tarn/pkg/node/record"
+	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
 	"github.com/tarn-csi/tarn/test/faults/storm"
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
@@ -167,7 +167,7 @@ func (w *real) State() ([]string, error) {
 	}
 	for _, dir := range []string{"/sys/kernel/config/target/iscsi", "/sys/kernel/config/target/core", "/etc/exports.d", w.Dir(), filepath.Join(w.daemon.Dir, "state")} {
 		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-			if err == nil && d.Name() == record.FormattedDir {
+			if err == nil && d.Name() == stagerecord.FormattedDir {
 				return fs.SkipDir // these marks outlive their volumes
 			}
 			switch {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tarn-csi/tarn/pkg/export/configfs"
-	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/zvol"
 	"github.com/tarn-csi/tarn/test/fake/fakelio"
 )
 

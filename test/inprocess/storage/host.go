@@ -15,11 +15,11 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/export"
-	"github.com/tarn-csi/tarn/pkg/export/configfs"
-	"github.com/tarn-csi/tarn/pkg/export/lio"
-	"github.com/tarn-csi/tarn/pkg/export/nfsd"
-	"github.com/tarn-csi/tarn/pkg/export/zvol"
+	"github.com/tarn-csi/tarn/pkg/datapath/export"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/lio"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/nfsd"
+	"github.com/tarn-csi/tarn/pkg/datapath/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakelio"
 	"github.com/tarn-csi/tarn/test/fake/fakenfsd"

@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/tarn-csi/tarn/pkg/zfs"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/test/fake/fakezfs"
 )
 

@@ -15,9 +15,9 @@ import (
 	"k8s.io/apiserver/pkg/storage/value/encrypt/envelope/kmsv2"
 	mock "k8s.io/apiserver/pkg/storage/value/encrypt/envelope/testing/v2"
 
+	"github.com/tarn-csi/tarn/pkg/auth/kms"
+	"github.com/tarn-csi/tarn/pkg/auth/kms/provider"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/kms"
-	"github.com/tarn-csi/tarn/pkg/kms/provider"
 )
 
 var secret = []byte("thirty-two bytes of a secret key")

@@ -16,36 +16,36 @@ var sample = map[string]struct {
 	text    string
 	isInput bool
 }{
-	"cmd/tarn/main.go":               {importing("pkg/zfs"), true},
-	"pkg/zfs/zfs.go":                 {`package p; const advice = "see docs/nvme.md"`, true},
-	"pkg/zfs/programs/destroy.lua":   {"", true},
-	"pkg/zfs/zfs_test.go":            {importing("test/fake"), false},
-	"pkg/zfs/testdata/list":          {"", false},
-	"test/fake/fake.go":              {"package p", false},
-	"deploy/helm/tarn/values.yaml":   {"", true},
-	"deploy/package/postinst":        {"", true},
-	"hack/release/deb.go":            {`package p; const shipped = "README.md"`, true},
-	"hack/vm/packages":               {"", true},
-	"hack/vm/lib.sh":                 {"# See docs/nvme.md.\ncat docs/kms.md", true},
-	"go.sum":                         {"", true},
-	"unknown/file":                   {"", true},
-	subject + "/join_test.go":        {"//go:build vm\n" + importing("test/lab") + `var a, b = "rebind.md#reset", "cp -r test/backup/testdata/x /srv" // nvme.md`, true},
-	subject + "/testdata/hosts":      {"", true},
-	"test/lab/lab.go":                {`package p; const page = "../../docs/machines.md"`, true},
-	"test/lab/writer/main.go":        {"package p", true},
-	"test/backup/backup_test.go":     {`package p; const page = "nvme.md"`, false},
-	"test/backup/testdata/x/config":  {"", true},
-	"test/system/paths/link_test.go": {importing("test/lab"), false},
-	"docs/rebind.md":                 {"", true},
-	"docs/machines.md":               {"", true},
-	"docs/kms.md":                    {"", true},
-	"docs/examples/claim.yaml":       {"", true},
-	"docs/nvme.md":                   {"", false},
-	"docs/development/rebind.md":     {"", false},
-	"README.md":                      {"", false},
-	".github/workflows/ci.yaml":      {"", false},
-	".gitignore":                     {"/bin", true},
-	"bin/tarn":                       {"", false},
+	"cmd/tarn/main.go":                   {importing("pkg/linux/zfs"), true},
+	"pkg/linux/zfs/zfs.go":               {`package p; const advice = "see docs/nvme.md"`, true},
+	"pkg/linux/zfs/programs/destroy.lua": {"", true},
+	"pkg/linux/zfs/zfs_test.go":          {importing("test/fake"), false},
+	"pkg/linux/zfs/testdata/list":        {"", false},
+	"test/fake/fake.go":                  {"package p", false},
+	"deploy/helm/tarn/values.yaml":       {"", true},
+	"deploy/package/postinst":            {"", true},
+	"hack/release/deb.go":                {`package p; const shipped = "README.md"`, true},
+	"hack/vm/packages":                   {"", true},
+	"hack/vm/lib.sh":                     {"# See docs/nvme.md.\ncat docs/kms.md", true},
+	"go.sum":                             {"", true},
+	"unknown/file":                       {"", true},
+	subject + "/join_test.go":            {"//go:build vm\n" + importing("test/lab") + `var a, b = "rebind.md#reset", "cp -r test/backup/testdata/x /srv" // nvme.md`, true},
+	subject + "/testdata/hosts":          {"", true},
+	"test/lab/lab.go":                    {`package p; const page = "../../docs/machines.md"`, true},
+	"test/lab/writer/main.go":            {"package p", true},
+	"test/backup/backup_test.go":         {`package p; const page = "nvme.md"`, false},
+	"test/backup/testdata/x/config":      {"", true},
+	"test/system/paths/link_test.go":     {importing("test/lab"), false},
+	"docs/rebind.md":                     {"", true},
+	"docs/machines.md":                   {"", true},
+	"docs/kms.md":                        {"", true},
+	"docs/examples/claim.yaml":           {"", true},
+	"docs/nvme.md":                       {"", false},
+	"docs/development/rebind.md":         {"", false},
+	"README.md":                          {"", false},
+	".github/workflows/ci.yaml":          {"", false},
+	".gitignore":                         {"/bin", true},
+	"bin/tarn":                           {"", false},
 }
 
 type tree struct {
@@ -103,7 +103,7 @@ func TestOnlyInputsChangeTheHash(t *testing.T) {
 func TestNamesAndModesChangeTheHash(t *testing.T) {
 	r := newTree(t)
 	r.must(exec.Command("git", "-C", r.dir, "add", ".").Run())
-	r.wantNewHash(true, "a new file", func() { r.write("pkg/zfs/new.go", "package p") })
+	r.wantNewHash(true, "a new file", func() { r.write("pkg/linux/zfs/new.go", "package p") })
 	r.wantNewHash(true, "a mode", func() { r.must(os.Chmod(r.path("deploy/package/postinst"), 0o700)) })
 	r.wantNewHash(true, "a rename", func() { r.must(os.Rename(r.path("unknown/file"), r.path("unknown/other"))) })
 	r.wantNewHash(true, "a deletion", func() { r.must(os.Remove(r.path("docs/rebind.md"))) })

@@ -261,7 +261,7 @@ func secretsIn(volume map[string]any) (names []string) {
 
 // portsOfOtherPrograms maps the ports that no manifest configures to a source file that uses them.
 var portsOfOtherPrograms = map[string]string{
-	"2049": "pkg/volume/portal.go", "5403": "pkg/command/hasetup/host.go", "5405": "pkg/command/hasetup/start.go", "7790": "pkg/command/hasetup/render.go",
+	"2049": "pkg/volume/portal.go", "5403": "pkg/cli/hasetup/host.go", "5405": "pkg/cli/hasetup/start.go", "7790": "pkg/cli/hasetup/render.go",
 }
 
 var portInManifest = regexp.MustCompile(`(?:[pP]ort[:=]|-endpoint=[\d.]*:|-address=[\d.]*:)(\d+)`)

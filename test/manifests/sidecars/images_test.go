@@ -94,7 +94,7 @@ var named = regexp.MustCompile(`(registry\.k8s\.io/sig-storage|quay\.io/k8scsi)/
 // The docs and all files in deploy use the same image versions as the manifests.
 func TestImagesAreNamedInOneVersion(t *testing.T) {
 	found := 0
-	for _, top := range []string{"README.md", "docs", "deploy", "pkg/command/join"} {
+	for _, top := range []string{"README.md", "docs", "deploy", "pkg/cli/join"} {
 		err := filepath.WalkDir(filepath.Join(render.Root(), top), func(path string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() {
 				return err

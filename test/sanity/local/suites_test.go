@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/local/fence"
-	"github.com/tarn-csi/tarn/pkg/mount"
+	"github.com/tarn-csi/tarn/pkg/datapath/local/fence"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	sanityv0 "github.com/tarn-csi/tarn/test/sanity/v0"
 	sanityv1 "github.com/tarn-csi/tarn/test/sanity/v1"

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/command/join"
+	"github.com/tarn-csi/tarn/pkg/cli/join"
 	"github.com/tarn-csi/tarn/test/lab"
 )
 

@@ -70,7 +70,7 @@ func (c *migrations) interruptAt(text, script string) {
 		c.Migration(), lab.Quote(text), script))
 }
 
-// interruptions ends one migration in three ways. The tests of pkg/replica cut the power at each command.
+// interruptions ends one migration in three ways. The tests of pkg/protect/replica cut the power at each command.
 func (c *migrations) interruptions() {
 	c.interruptAt("removing the exports", "kill -TERM $pid")
 	c.Undisturbed()

@@ -1,0 +1,95 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
+)
+
+// repositoryTimeout keeps a hung backup target from hiding the rest of a description.
+const repositoryTimeout = time.Minute
+
+// Description is the output of `tarn describe`. Its JSON fields must stay compatible.
+type Description struct {
+	ID string `json:"id"`
+	// Host and Volume are unset if the pool cannot be read.
+	Host   string          `json:"host,omitempty"`
+	Volume *hostapi.Volume `json:"volume,omitempty"`
+	// Standbys is set instead of Volume. It lists the other copies of the pool.
+	Standbys []Replica `json:"standbys,omitempty"`
+	// Backups lists what the repositories have of the volume, oldest first. BackupsError explains what it may lack.
+	Backups      []backup.Row `json:"backups"`
+	BackupsError string       `json:"backupsError,omitempty"`
+}
+
+// LastBackup returns the newest backup that is complete and undamaged, or nil.
+func (d Description) LastBackup() *backup.Row {
+	for _, b := range slices.Backward(d.Backups) {
+		if !b.Damaged && b.IsComplete() {
+			return &b
+		}
+	}
+	return nil
+}
+
+// Describe returns the state of a volume, and all copies of its data. If name is the ID of a volume that is lost or
+// cannot be read, it returns the error together with the copies that remain. ID is empty after any other error.
+func (f *Fleet) Describe(ctx context.Context, name string) (d Description, err error) {
+	if d.ID, err = f.FindVolume(ctx, name); err == nil {
+		err = f.addVolume(ctx, &d)
+	} else if strings.Contains(name, "/") && slices.Contains(f.Pools, poolOf(name)) {
+		d.ID = name
+	} else {
+		return d, err
+	}
+	if d.Volume == nil {
+		replicas, unread := f.Replicas(ctx, false)
+		d.Standbys = slices.DeleteFunc(replicas, func(r Replica) bool { return r.Pool != poolOf(d.ID) || r.Role != report.RoleStandby })
+		if unread != nil && !strings.Contains(err.Error(), unread.Error()) {
+			err = errors.Join(err, unread)
+		}
+	}
+	f.addBackups(ctx, &d)
+	return d, err
+}
+
+func (f *Fleet) addVolume(ctx context.Context, d *Description) error {
+	h, err := f.hostOf(d.ID)
+	if err != nil {
+		return err
+	}
+	list, err := listPools(ctx, f, hostapi.ListVolumes, poolOf(d.ID))
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(list, func(v hostapi.Volume) bool { return v.ID == d.ID })
+	if i < 0 {
+		return fault.New(fault.NotFound, "volume %s has just been deleted", d.ID)
+	}
+	d.Host, d.Volume = h.Name, &list[i]
+	return nil
+}
+
+// addBackups reads the repositories, because the time on the volume stays when a backup is removed or damaged.
+func (f *Fleet) addBackups(ctx context.Context, d *Description) {
+	ctx, cancel := context.WithTimeout(ctx, repositoryTimeout)
+	defer cancel()
+	name := d.ID
+	if d.Volume != nil {
+		name = d.Volume.UUID // a rebind changes the ID
+	}
+	r, err := Backups{f}.List(ctx, backup.Scope{Selection: catalog.Selection{Names: []string{name}, IsConfined: d.Volume != nil}}, nil)
+	if err != nil && !errors.Is(err, ErrNoTarget) {
+		r.Failures = append(r.Failures, err.Error())
+	}
+	d.Backups, d.BackupsError = append([]backup.Row{}, r.Backups...), strings.Join(r.Failures, "; ")
+	slices.SortStableFunc(d.Backups, func(a, b backup.Row) int { return a.Time.Compare(b.Time) })
+}

@@ -1,0 +1,112 @@
+package dispatch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/orphan"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/controller/rollback"
+	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+)
+
+// Volumes lists the volumes with their copies, sorted by ID.
+func (f *Fleet) Volumes(ctx context.Context) ([]hostapi.Volume, error) {
+	list, err := listPools(ctx, f, hostapi.ListVolumes, f.Pools...)
+	slices.SortFunc(list, func(a, b hostapi.Volume) int { return cmp.Compare(a.ID, b.ID) })
+	return list, err
+}
+
+// Snapshots is like snapshot.Store.Inventory for all hosts.
+func (f *Fleet) Snapshots(ctx context.Context) ([]report.SnapshotEntry, error) {
+	list, err := listPools(ctx, f, hostapi.ListSnapshots, f.Pools...)
+	slices.SortStableFunc(list, func(a, b report.SnapshotEntry) int { return cmp.Compare(a.Volume, b.Volume) })
+	return list, err
+}
+
+// ListRecoverable is like orphan.Finder.ListRecoverable for all hosts.
+func (f *Fleet) ListRecoverable(ctx context.Context) (volumes []record.Recoverable, skipped []orphan.Skipped, _ error) {
+	pools, err := listPools(ctx, f, hostapi.ListRecoverable, f.Pools...)
+	for _, p := range pools {
+		volumes, skipped = append(volumes, p.Volumes...), append(skipped, p.Skipped...)
+	}
+	slices.SortFunc(volumes, func(a, b record.Recoverable) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(skipped, func(a, b orphan.Skipped) int { return cmp.Compare(a.Dataset, b.Dataset) })
+	return volumes, skipped, err
+}
+
+// PlanRollback accepts any name of a volume.
+func (f *Fleet) PlanRollback(ctx context.Context, t rollback.Target) (_ rollback.Proposal, err error) {
+	if t.VolumeID, err = f.FindVolume(ctx, t.VolumeID); err != nil {
+		return rollback.Proposal{}, err
+	}
+	return callFor(ctx, f, t.VolumeID, hostapi.PlanRollback, t)
+}
+
+// ApplyRollback takes a request from the plan.
+func (f *Fleet) ApplyRollback(ctx context.Context, r rollback.Request) (rollback.Plan, error) {
+	plan, err := callFor(ctx, f, r.VolumeID, hostapi.ApplyRollback, r)
+	if err != nil && (ctx.Err() != nil || fault.Kind(err) == fault.Unavailable) {
+		err = fmt.Errorf("%w: a rollback that has begun continues on the host; see its log", err)
+	}
+	return plan, err
+}
+
+// Clone makes a volume from a scheduled snapshot, on the host of its source.
+func (f *Fleet) Clone(ctx context.Context, r provision.CloneRequest) (_ provision.Cloned, err error) {
+	if r.Volume, err = f.FindVolume(ctx, r.Volume); err != nil {
+		return provision.Cloned{}, err
+	}
+	return callFor(ctx, f, r.Volume, hostapi.Clone, r)
+}
+
+// Protect is like provision.Provisioner.Protect. It changes nothing unless each reachable host accepts the request.
+func (f *Fleet) Protect(ctx context.Context, r provision.ProtectRequest, done func(report.Protection)) error {
+	x := f.readIndex(ctx, f.Pools...)
+	named := map[*Host][]string{}
+	for _, name := range r.Volumes {
+		id, err := x.find(name)
+		if err != nil {
+			return err
+		}
+		h, err := f.hostOf(id)
+		if err != nil {
+			return err
+		}
+		named[h] = append(named[h], id)
+	}
+	send := func(h *Host, onlyCheck bool) error {
+		own := r
+		own.Volumes, own.ExceptPools, own.OnlyCheck = named[h], h.idlePools(), onlyCheck
+		_, err := call(ctx, h, hostapi.Protect, own, done)
+		return err
+	}
+	var failures error
+	if len(r.Volumes) == 0 {
+		failures = x.unread
+	}
+	var selected []*Host
+	for _, h := range f.Hosts {
+		if h.Err != nil || len(r.Volumes) > 0 && len(named[h]) == 0 {
+			continue
+		}
+		if err := send(h, true); err == nil {
+			selected = append(selected, h)
+		} else if len(r.Volumes) > 0 || fault.Kind(err) != fault.NotFound {
+			return err
+		}
+	}
+	if len(selected) == 0 {
+		return cmp.Or(failures, fault.New(fault.NotFound, "no volume matches: see `tarn volumes`"))
+	}
+	for _, h := range selected {
+		failures = errors.Join(failures, send(h, false))
+	}
+	return failures
+}

@@ -1,0 +1,37 @@
+package iscsi
+
+import (
+	"io"
+	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+)
+
+func TestSeverLogsOutAMountedDisk(t *testing.T) {
+	for mode, wantError := range map[string]bool{"": false, "fail": true} {
+		w, a := attached(t)
+		w.dm(3, "mpatha", "mpath-3600", "sdbb")
+		mounted(a, mount.Info{Target: "/g", FSType: "ext4", Major: 253, Minor: 3})
+		w.set("multipathd.mode", mode)
+		if err := a.Sever(ctx, testTarget()); (err != nil) != wantError {
+			t.Errorf("multipathd answers %q: got error %v", mode, err)
+		}
+		if len(w.sessionsLeft()) > 0 || len(w.calls("disablequeueing map mpatha")) != 1 {
+			t.Errorf("multipathd answers %q: sessions %v are left after\n%s", mode, w.sessionsLeft(), w.get("calls"))
+		}
+	}
+}
+
+func TestDetachRemovesOnlyItsOwnEmptyMap(t *testing.T) {
+	w := newWorld(t)
+	a := w.attacher(io.Discard)
+	mounted(a)
+	w.mkdir("sys/block/" + w.dm(2, "other", "mpath-36001405"+testSerial[1:26]) + "/slaves")
+	w.mkdir("sys/block/" + w.dm(3, "own", "mpath-36001405"+testSerial[:25]) + "/slaves")
+	if err := a.Detach(ctx, testTarget()); err != nil {
+		t.Fatal(err)
+	}
+	if len(w.calls("multipath -f own")) != 1 || len(w.calls("multipath -f other")) != 0 {
+		t.Errorf("the calls were\n%s", w.get("calls"))
+	}
+}

@@ -1,0 +1,20 @@
+package manifest
+
+import (
+	"maps"
+	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+)
+
+func TestMountOptionsOfTheParentAreNotCopied(t *testing.T) {
+	got := ParentPropertiesOf(zfs.NewDataset("tank/csi", map[string]zfs.Property{
+		"readonly": {Value: "on", Source: "temporary"},
+		"exec":     {Value: "off", Source: "temporary"},
+		"xattr":    {Value: "off", Source: "temporary"},
+		"atime":    {Value: "off", Source: "inherited"},
+	}))
+	if want := map[string]string{"readonly": "off", "exec": "on", "atime": "off"}; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
