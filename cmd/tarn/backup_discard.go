@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
 	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -73,7 +74,7 @@ func (d *discardDialog) run(ctx context.Context, name string) error {
 		return errors.Join(d.print(discardOutput{State: "published", Copy: &plan}), plan.CheckUnpublished())
 	}
 	for _, line := range explainDiscard(plan) {
-		d.command.PrintErrln(volume.EscapeLine(line))
+		d.command.PrintErrln(terminal.EscapeLine(line))
 	}
 	if d.dryRun {
 		return d.print(discardOutput{"planned", &plan, plan.Digest()})
@@ -86,7 +87,7 @@ func (d *discardDialog) run(ctx context.Context, name string) error {
 	if err := d.discard(ctx, plan.Volume, plan.Digest()); err != nil {
 		return err
 	}
-	d.command.PrintErrln(volume.EscapeLine(fmt.Sprintf("tarn: only the volume was removed: delete any claim %s and PersistentVolume %s with kubectl", plan.Owner, plan.Owner.Volume)))
+	d.command.PrintErrln(terminal.EscapeLine(fmt.Sprintf("tarn: only the volume was removed: delete any claim %s and PersistentVolume %s with kubectl", plan.Owner, plan.Owner.Volume)))
 	return nil
 }
 
@@ -123,7 +124,7 @@ func (d *discardDialog) discard(ctx context.Context, id, digest string) error {
 func (d *discardDialog) print(o discardOutput, lines ...string) error {
 	return printAs(d.out, o, func(w io.Writer, _ discardOutput) (failures error) {
 		for _, line := range lines {
-			_, err := fmt.Fprintln(w, volume.EscapeLine(line))
+			_, err := fmt.Fprintln(w, terminal.EscapeLine(line))
 			failures = errors.Join(failures, err)
 		}
 		return failures

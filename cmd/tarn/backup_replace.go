@@ -14,6 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
 	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
@@ -156,7 +157,7 @@ func awaitExchange(c *cobra.Command, r *dispatch.Replacement, confirmed []replac
 		for _, it := range items {
 			if it.IsBlocked() && !shown[it.Volume] {
 				shown[it.Volume] = true
-				c.PrintErrln(volume.EscapeLine(fmt.Sprintf("waiting until %s is unpublished from %s: stop its workload", it.Label(), strings.Join(it.Nodes, ", "))))
+				c.PrintErrln(terminal.EscapeLine(fmt.Sprintf("waiting until %s is unpublished from %s: stop its workload", it.Label(), strings.Join(it.Nodes, ", "))))
 			}
 		}
 	}
@@ -178,7 +179,7 @@ func (d *replaceDialog) cancel(c *cobra.Command, r *dispatch.Replacement) error 
 func explainReplacement(w io.Writer, items []replace.Item) (failures error) {
 	for _, it := range items {
 		for _, line := range append([]string{describeReplacement(it)}, prefixed("  warning: ", it.Warnings)...) {
-			_, err := fmt.Fprintln(w, volume.EscapeLine(line))
+			_, err := fmt.Fprintln(w, terminal.EscapeLine(line))
 			failures = errors.Join(failures, err)
 		}
 	}
@@ -216,7 +217,7 @@ func (d *replaceDialog) printReplaced(s *backupSession, items []replace.Item) er
 	}
 	return printAs(s.out, replaceOutput{replace.Digest(items), items}, func(w io.Writer, _ replaceOutput) (failures error) {
 		for _, it := range replaced {
-			_, err := fmt.Fprintln(w, volume.EscapeLine(help.Replaced(it.Label(), it.Outgoing, d.undoes)))
+			_, err := fmt.Fprintln(w, terminal.EscapeLine(help.Replaced(it.Label(), it.Outgoing, d.undoes)))
 			failures = errors.Join(failures, err)
 		}
 		return failures

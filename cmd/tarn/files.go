@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
 	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -17,7 +18,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/protect/browse"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 func filesCommand() *cobra.Command {
@@ -94,7 +94,7 @@ func bindFiles(c *cobra.Command, query *browse.Query) func(name string, paths []
 		}
 		receive := func(p browse.Piece) error {
 			if p.Source != "" {
-				c.PrintErrln("reading", volume.EscapeLine(p.Source))
+				c.PrintErrln("reading", terminal.EscapeLine(p.Source))
 			}
 			printWarnings(c, p.Warnings...)
 			return write(p)

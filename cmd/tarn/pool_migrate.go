@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/replica"
@@ -69,7 +70,7 @@ the command. It continues where it has stopped.`,
 				return
 			}
 			line.replace("")
-			c.PrintErrln(volume.EscapeLine(p.Text))
+			c.PrintErrln(terminal.EscapeLine(p.Text))
 		})
 		if line.replace(""); err != nil && c.Context().Err() != nil {
 			return errors.New("the migration is called off, unless the handover had begun: see `tarn pool status`")
@@ -123,7 +124,7 @@ func bulletList(title string, items []string) string {
 	var text strings.Builder
 	text.WriteString(title + ":\n")
 	for _, item := range items {
-		text.WriteString("  - " + volume.EscapeLine(item) + "\n")
+		text.WriteString("  - " + terminal.EscapeLine(item) + "\n")
 	}
 	return text.String()
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // bindYes adds --yes, and returns a function that asks a question unless that flag is set.
@@ -66,7 +66,7 @@ func volumeRepairCommand(c *cobra.Command, method api.VolumeRepair, verb string,
 			if _, err := method.Call(c.Context(), socket, api.PoolVolume{Pool: pool, Volume: name}, nil); err != nil {
 				return err
 			}
-			if _, err := fmt.Fprintf(c.OutOrStdout(), "%s %s.\n", verb, volume.EscapeLine(name)); err != nil {
+			if _, err := fmt.Fprintf(c.OutOrStdout(), "%s %s.\n", verb, terminal.EscapeLine(name)); err != nil {
 				return err
 			}
 		}

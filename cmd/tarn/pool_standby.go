@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/cli/client"
 	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -118,7 +119,7 @@ func describeStandby(s api.Standby) string {
 	text := fmt.Sprintf("Standby of pool %s: %s. Volumes: %d, snapshots: %d, faults: %d.\n", s.Pool, s.Age(time.Now()), len(s.Volumes), len(s.Snapshots), len(s.Faults)) +
 		bulletList("Faults", s.Faults) + bulletList("Differences from the cluster", s.Missing) + bulletList("Another copy may be newer", s.Rivals)
 	if s.NotCompared != "" {
-		text += "Claims and snapshots were not compared: " + volume.EscapeLine(s.NotCompared) + ".\n"
+		text += "Claims and snapshots were not compared: " + terminal.EscapeLine(s.NotCompared) + ".\n"
 	}
 	return text
 }

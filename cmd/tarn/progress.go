@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
-	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 )
 
 // progressLine shows progress on one line of a terminal. It writes nothing to a file or a pipe.
@@ -20,6 +20,6 @@ func (l progressLine) show(p admin.Progress) {
 func (l progressLine) replace(text string) {
 	if size := terminalOf(l.terminal); size != nil {
 		width := cmp.Or(size.Columns, 80) - 1
-		_, _ = fmt.Fprintf(l.terminal, "\r%-*.*s\r", width, width, volume.EscapeLine(text)) // a failed write must not stop the command
+		_, _ = fmt.Fprintf(l.terminal, "\r%-*.*s\r", width, width, terminal.EscapeLine(text)) // a failed write must not stop the command
 	}
 }

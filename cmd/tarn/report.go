@@ -14,12 +14,12 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/cli/client"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/diagnose/bugreport"
 	"github.com/tarn-csi/tarn/pkg/diagnose/check"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // reportTimeout leaves the checks time to report their own timeout.
@@ -130,7 +130,7 @@ func printReportSummary(w io.Writer, s reportSummary) error {
 	text := ""
 	for _, f := range s.Files {
 		if f.Error != "" {
-			text += fmt.Sprintf("%s is incomplete: %s\n", f.Name, volume.EscapeLine(f.Error))
+			text += fmt.Sprintf("%s is incomplete: %s\n", f.Name, terminal.EscapeLine(f.Error))
 		}
 	}
 	where := s.Archive

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -27,7 +28,7 @@ type narrowing struct {
 func printNarrowed(w io.Writer, rows [][]string, narrowings ...narrowing) error {
 	for _, row := range rows {
 		for i := range row {
-			row[i] = volume.EscapeLine(row[i])
+			row[i] = terminal.EscapeLine(row[i])
 		}
 	}
 	widths, excess := measureColumns(rows)
@@ -90,7 +91,7 @@ func shortenCell(cell string, width int, keepEnd bool) string {
 // splits a word.
 func printParagraph(w io.Writer, text string) error {
 	var lines []string
-	for word := range strings.FieldsSeq(volume.EscapeLine(text)) {
+	for word := range strings.FieldsSeq(terminal.EscapeLine(text)) {
 		switch last := len(lines) - 1; {
 		case last < 0:
 			lines = append(lines, word)

@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/cli/podexec"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // escapingWriter escapes control characters, because commands print untrusted paths and
@@ -15,7 +15,7 @@ import (
 type escapingWriter struct{ w io.Writer }
 
 func (e escapingWriter) Write(p []byte) (int, error) {
-	if _, err := io.WriteString(e.w, volume.Escape(string(p))); err != nil {
+	if _, err := io.WriteString(e.w, terminal.Escape(string(p))); err != nil {
 		return 0, err
 	}
 	return len(p), nil

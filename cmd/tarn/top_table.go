@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -60,7 +61,7 @@ func printTop(w io.Writer, u report.Usage, width, rows int) error {
 	return err
 }
 
-func topClaim(v report.VolumeUsage) string { return cmp.Or(volume.EscapeLine(v.Owner.String()), "-") }
+func topClaim(v report.VolumeUsage) string { return cmp.Or(terminal.EscapeLine(v.Owner.String()), "-") }
 
 // formatOperations keeps one decimal of a small rate, so that rare operations do not show as 0.
 func formatOperations(rate float64) string {
@@ -100,7 +101,7 @@ func (s topScreen) draw(u report.Usage) error {
 	frame := cursorHome
 	for line := range strings.Lines(text.String()) {
 		if height--; height >= 0 {
-			frame += fmt.Sprintf("%.*s%s\n", width, volume.EscapeLine(strings.TrimSuffix(line, "\n")), eraseLine)
+			frame += fmt.Sprintf("%.*s%s\n", width, terminal.EscapeLine(strings.TrimSuffix(line, "\n")), eraseLine)
 		}
 	}
 	_, err := io.WriteString(s.terminal, frame+eraseScreen)

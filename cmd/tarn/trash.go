@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/cli/client"
 	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
 	"github.com/tarn-csi/tarn/pkg/cli/help"
@@ -90,7 +91,7 @@ func printPersistentVolume(c *cobra.Command, driver string, v record.Recoverable
 
 func printWarnings(c *cobra.Command, lines ...string) {
 	for _, line := range lines {
-		c.PrintErrln("tarn: warning:", volume.EscapeLine(line))
+		c.PrintErrln("tarn: warning:", terminal.EscapeLine(line))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/cli/client"
 	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -70,10 +71,10 @@ func printPersistentVolumes(c *cobra.Command, cfg config.Config, classes kube.Cl
 	list, skipped, err := pools.recoverable(c.Context())
 	objects, warnings := kube.PersistentVolumes(cfg.DriverName, list, classes)
 	for _, l := range skipped {
-		c.PrintErrf("left out: %s: %s\n", volume.Printable(l.Dataset), volume.EscapeLine(l.Why))
+		c.PrintErrf("left out: %s: %s\n", volume.Printable(l.Dataset), terminal.EscapeLine(l.Why))
 	}
 	for _, line := range warnings {
-		c.PrintErrln(volume.EscapeLine(line))
+		c.PrintErrln(terminal.EscapeLine(line))
 	}
 	if err := errors.Join(kube.WriteManifests(c.OutOrStdout(), objects), err); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -168,5 +169,5 @@ func formatConditions(e report.Entry) string {
 	for _, c := range e.Conditions {
 		list = append(list, fmt.Sprintf("%s %s: %s", c.Severity, c.Reason, c.Message))
 	}
-	return volume.EscapeLine(strings.Join(list, "; "))
+	return terminal.EscapeLine(strings.Join(list, "; "))
 }

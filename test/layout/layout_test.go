@@ -107,7 +107,7 @@ var layers = [][]string{
 	{"pkg/auth/certs", "pkg/auth/chap", "pkg/protect/backup/gaps", "pkg/protect/backup/secrets", "pkg/protect/backup/segment", "pkg/config/label", "pkg/controller/importing"},
 	{"pkg/directory", "pkg/controller/retention", "pkg/volume"},
 	{"pkg/base/admin", "pkg/base/atomicfile", "pkg/base/hostroot", "pkg/base/input", "pkg/base/limit", "pkg/base/lock", "pkg/base/op", "pkg/base/run"},
-	{"pkg/base/distro", "pkg/base/failpoint", "pkg/base/fault", "pkg/base/lazy", "pkg/base/logtail", "pkg/base/quiet", "pkg/base/retry", "pkg/base/nosignal", "pkg/base/shell", "pkg/base/smallfile", "pkg/base/version"},
+	{"pkg/base/distro", "pkg/base/failpoint", "pkg/base/fault", "pkg/base/lazy", "pkg/base/logtail", "pkg/base/quiet", "pkg/base/retry", "pkg/base/nosignal", "pkg/base/shell", "pkg/base/smallfile", "pkg/base/terminal", "pkg/base/version"},
 }
 
 // protobuf lists the import paths of protobuf and of the generated CSI types.

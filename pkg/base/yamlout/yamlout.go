@@ -1,4 +1,4 @@
-// Package yamlout formats the YAML that commands print. The text keeps its meaning after volume.Escape, through
+// Package yamlout formats the YAML that commands print. The text keeps its meaning after terminal.Escape, through
 // which all output passes on its way to a terminal. The package parses no YAML of users.
 package yamlout
 
@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 )
 
 // LikeJSON returns one document with the fields that v has in JSON, sorted by name.
@@ -85,8 +85,8 @@ func restyle(n *yaml.Node) error {
 	return nil
 }
 
-// isFragile reports whether text needs double quotes. Only there does YAML read the escapes of volume.Escape, and
+// isFragile reports whether text needs double quotes. Only there does YAML read the escapes of terminal.Escape, and
 // only there does the encoder keep all white space at both ends.
 func isFragile(text string) bool {
-	return volume.Escape(text) != text || strings.TrimSpace(text) != strings.TrimSuffix(text, "\n") || text == "\n"
+	return terminal.Escape(text) != text || strings.TrimSpace(text) != strings.TrimSuffix(text, "\n") || text == "\n"
 }

@@ -8,7 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	"pgregory.net/rapid"
 
-	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 )
 
 var oddTexts = []string{
@@ -24,7 +24,7 @@ func checkRoundTrip(t rapid.TB, text string) {
 			t.Fatalf("%q: %v", text, err)
 		}
 		var got map[string]any
-		if err := yaml.Unmarshal([]byte(volume.Escape(string(out))), &got); err != nil || !reflect.DeepEqual(got, want) {
+		if err := yaml.Unmarshal([]byte(terminal.Escape(string(out))), &got); err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("%q has become %q, %v:\n%s", text, got, err, out)
 		}
 	}

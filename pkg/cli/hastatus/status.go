@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/protect/ha"
 	"github.com/tarn-csi/tarn/pkg/protect/ha/blockers"
 	"github.com/tarn-csi/tarn/pkg/protect/ha/fitness"
 	"github.com/tarn-csi/tarn/pkg/status"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 var backoff = retry.Backoff{First: time.Second, Max: 3 * time.Second}
@@ -168,9 +168,9 @@ func Print(w io.Writer, s Status) error {
 		} else if h.Obstacle != "" {
 			role = "-"
 		}
-		text += fmt.Sprintf("%s\t%s\t%s\t%s\n", h.Name, role, cmp.Or(h.Copy, "shared"), cmp.Or(volume.EscapeLine(h.Obstacle), "-"))
+		text += fmt.Sprintf("%s\t%s\t%s\t%s\n", h.Name, role, cmp.Or(h.Copy, "shared"), cmp.Or(terminal.EscapeLine(h.Obstacle), "-"))
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	_, err := fmt.Fprintf(t, "%s\nPool %s: %s\n", text, s.Pool, cmp.Or(volume.EscapeLine(s.Problem), "served, and the other host can take over"))
+	_, err := fmt.Fprintf(t, "%s\nPool %s: %s\n", text, s.Pool, cmp.Or(terminal.EscapeLine(s.Problem), "served, and the other host can take over"))
 	return errors.Join(err, t.Flush())
 }

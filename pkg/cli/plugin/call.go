@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/cli/plugin/install"
 	"github.com/tarn-csi/tarn/pkg/cli/plugin/kubectl"
 	"github.com/tarn-csi/tarn/pkg/cli/podexec"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // call is one run of a command.
@@ -58,7 +58,7 @@ func (c *call) isOn(name string) bool { return c.flag(name) == "true" }
 // wantsData reports whether the user has chosen an output format.
 func (c *call) wantsData() bool { return c.flag("output") != "" || c.isOn("json") }
 
-func (c *call) note(text string) { c.cmd.PrintErrln("kubectl tarn:", volume.EscapeLine(text)) }
+func (c *call) note(text string) { c.cmd.PrintErrln("kubectl tarn:", terminal.EscapeLine(text)) }
 
 func (c *call) pin(ctx context.Context) error {
 	namespace, err := c.kube.Pin(ctx)

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/cli/plugin/answer"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // choose needs no pod of Tarn, because it only annotates claims.
@@ -24,7 +24,7 @@ func (c *call) choose(ctx context.Context) error {
 	for _, claim := range claims {
 		line, failure := a.Give(ctx, c.kube, claim, c.isOn("dry-run") || isUnconfirmed)
 		if failure == nil {
-			_, failure = fmt.Fprintln(os.Stdout, volume.EscapeLine(line))
+			_, failure = fmt.Fprintln(os.Stdout, terminal.EscapeLine(line))
 		}
 		err = errors.Join(err, failure)
 	}

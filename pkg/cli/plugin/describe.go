@@ -9,11 +9,11 @@ import (
 	"io"
 	"os"
 
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/base/yamlout"
 	"github.com/tarn-csi/tarn/pkg/cli/plugin/describe"
 	"github.com/tarn-csi/tarn/pkg/cli/plugin/install"
 	"github.com/tarn-csi/tarn/pkg/cli/podexec"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // description lacks the Kubernetes part if there is no claim, and the storage part if there is no volume.
@@ -67,7 +67,7 @@ func (d description) print(format string) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.WriteString(os.Stdout, volume.Escape(string(text)))
+	_, err = io.WriteString(os.Stdout, terminal.Escape(string(text)))
 	return err
 }
 

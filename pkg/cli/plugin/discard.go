@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/cli/plugin/install"
 	"github.com/tarn-csi/tarn/pkg/cli/plugin/trialclaim"
 	"github.com/tarn-csi/tarn/pkg/cli/podexec"
@@ -47,7 +48,7 @@ func (c *call) discard(ctx context.Context) error {
 	}
 	switch isMissing := plan.isMissing(); {
 	case isMissing && plan.objects.Volume == nil:
-		_, err := fmt.Fprintln(os.Stdout, volume.EscapeLine("nothing to discard: there is no volume "+c.args[0]))
+		_, err := fmt.Fprintln(os.Stdout, terminal.EscapeLine("nothing to discard: there is no volume "+c.args[0]))
 		return err
 	case isMissing && !plan.objects.IsMarked():
 		return fmt.Errorf("volume %s is missing, but this command has not removed it: restore it, or delete %s with kubectl", c.args[0], strings.Join(plan.objects.Names(), " and "))

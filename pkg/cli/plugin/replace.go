@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/cli/plugin/kubectl"
 	"github.com/tarn-csi/tarn/pkg/cli/plugin/workloads"
@@ -161,7 +162,7 @@ func (c *call) exchange(ctx context.Context, plan replacement, earlier workloads
 	}
 	for _, v := range result.Volumes {
 		if v.State == "replaced" {
-			_, printErr := fmt.Fprintln(os.Stdout, volume.EscapeLine(help.Replaced(labelOf(v), v.Outgoing, c.isOn("undo"))))
+			_, printErr := fmt.Fprintln(os.Stdout, terminal.EscapeLine(help.Replaced(labelOf(v), v.Outgoing, c.isOn("undo"))))
 			err = errors.Join(err, printErr)
 		}
 	}
@@ -199,6 +200,6 @@ func (c *call) printLines(title string, lines []string) {
 		c.cmd.PrintErrln(title)
 	}
 	for _, line := range lines {
-		c.cmd.PrintErrln("  " + volume.EscapeLine(line))
+		c.cmd.PrintErrln("  " + terminal.EscapeLine(line))
 	}
 }

@@ -15,9 +15,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/cli/help"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // interruptedStatus is the exit status that shells report after Ctrl-C.
@@ -57,7 +57,7 @@ func Main() int {
 	if status, ok := err.(exitStatus); ok || err == nil { //nolint:errorlint // a wrapped status has a message to print
 		return int(status)
 	}
-	root.PrintErrln("kubectl tarn:", volume.Escape(err.Error()))
+	root.PrintErrln("kubectl tarn:", terminal.Escape(err.Error()))
 	return 1
 }
 

@@ -5,7 +5,7 @@ import (
 	"io"
 	"text/tabwriter"
 
-	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 )
 
 // Print writes one line per finding, including the suggested fix.
@@ -16,7 +16,7 @@ func Print(w io.Writer, list []Finding) error {
 		if f.Advice != "" {
 			text += ": " + f.Advice
 		}
-		if _, err := fmt.Fprintf(t, "%s\t%s\t%s\n", f.Status, volume.EscapeLine(f.Name), volume.EscapeLine(text)); err != nil {
+		if _, err := fmt.Fprintf(t, "%s\t%s\t%s\n", f.Status, terminal.EscapeLine(f.Name), terminal.EscapeLine(text)); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -46,7 +47,7 @@ func printParts(w io.Writer, parts ...[][]string) error {
 		var text strings.Builder
 		for _, row := range rows {
 			for i, cell := range row {
-				row[i] = cmp.Or(volume.EscapeLine(cell), "-")
+				row[i] = cmp.Or(terminal.EscapeLine(cell), "-")
 			}
 			text.WriteString(strings.Join(row, "\t") + "\n")
 		}

@@ -6,14 +6,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 )
 
 // String returns the report in the style of `kubectl describe`. It escapes the text, which tenants control.
 func (r *Report) String() string {
 	var b strings.Builder
 	line := func(key, value string) {
-		fmt.Fprintf(&b, "%-19s%s\n", key+":", volume.EscapeLine(cmp.Or(value, "<none>")))
+		fmt.Fprintf(&b, "%-19s%s\n", key+":", terminal.EscapeLine(cmp.Or(value, "<none>")))
 	}
 	line("Claim", r.Claim)
 	line("Phase", r.Phase)

@@ -8,7 +8,7 @@ import (
 	"io"
 	"text/tabwriter"
 
-	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 )
 
 // printPlan writes a row for each claim, followed by its obstacles, notes and edits.
@@ -20,7 +20,7 @@ func printPlan(out io.Writer, jobs []*job) error {
 		if len(j.obstacles) > 0 {
 			state = "blocked"
 		}
-		rows += fmt.Sprintf("%s\t%s\t%s\n", volume.EscapeLine(j.name().String()), volume.EscapeLine(cmp.Or(j.answer.Dataset, "-")), state)
+		rows += fmt.Sprintf("%s\t%s\t%s\n", terminal.EscapeLine(j.name().String()), terminal.EscapeLine(cmp.Or(j.answer.Dataset, "-")), state)
 		details += j.lines("", j.obstacles...) + j.lines("note: ", j.notes...) + j.lines("edit: ", j.edits...)
 	}
 	if details != "" {
@@ -32,7 +32,7 @@ func printPlan(out io.Writer, jobs []*job) error {
 
 func (j *job) lines(prefix string, texts ...string) (all string) {
 	for _, text := range texts {
-		all += volume.EscapeLine(j.name().String()+": "+prefix+text) + "\n"
+		all += terminal.EscapeLine(j.name().String()+": "+prefix+text) + "\n"
 	}
 	return all
 }

@@ -5,7 +5,7 @@ import (
 	"html"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 )
 
 // These parts of the status page are the same in version 0.5.0. The page escapes all other text, so they occur once.
@@ -50,4 +50,4 @@ func badge(severity, text string) string {
 	return `<span class="badge ` + class + `">` + escape(text) + `</span>`
 }
 
-func escape(text string) string { return html.EscapeString(volume.EscapeLine(text)) }
+func escape(text string) string { return html.EscapeString(terminal.EscapeLine(text)) }

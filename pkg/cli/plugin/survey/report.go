@@ -8,9 +8,9 @@ import (
 	"math"
 	"slices"
 
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/base/yamlout"
 	"github.com/tarn-csi/tarn/pkg/cli/dispatch/overview"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // namedNodes limits the nodes that a problem lists, unless the format is wide.
@@ -38,7 +38,7 @@ func (r Report) Print(w io.Writer, format string) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.WriteString(w, volume.Escape(string(text)))
+	_, err = io.WriteString(w, terminal.Escape(string(text)))
 	return err
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -52,7 +53,7 @@ func (c Call) Exit(status int, err error) int {
 	if err == nil {
 		return Success
 	}
-	_, _ = fmt.Fprintln(c.Stderr, "ocf-exit-reason:"+volume.EscapeLine(err.Error())) // the status reports the failure anyway
+	_, _ = fmt.Fprintln(c.Stderr, "ocf-exit-reason:"+terminal.EscapeLine(err.Error())) // the status reports the failure anyway
 	return status
 }
 

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
-	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/base/terminal"
 )
 
 // ErrSilent means that no machine answers at an address. A machine that refuses the connection is not silent.
@@ -37,7 +37,7 @@ func (m Method[Request, Result]) Call(ctx context.Context, c Client, request Req
 	var answer response[Result]
 	err := c.post(ctx, string(m), request, data, &answer)
 	if err == nil && answer.Error != "" {
-		err = errors.New(volume.EscapeLine(answer.Error))
+		err = errors.New(terminal.EscapeLine(answer.Error))
 	}
 	if err != nil {
 		err = fmt.Errorf("host %s: %w", c.Address, err)
