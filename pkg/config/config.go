@@ -1,5 +1,3 @@
-// Package config loads and validates the driver's configuration. Settings come from a YAML
-// file and from flags, which override the file.
 package config
 
 import (

@@ -13,7 +13,7 @@
 //   - reclaim deletes volumes, and snapshot manages snapshots and groups.
 //   - trash keeps, restores and evicts deleted volumes.
 //   - destroy destroys datasets or keeps them as tombstones, and publish gives nodes access.
-//   - access decides whether a node uses a volume locally, and ends that use.
+//   - localaccess decides whether a node uses a volume locally, and ends that use.
 //   - keyring manages the keys of encrypted volumes, and meter measures space and I/O.
 //   - room decides whether Tarn may take space from a pool.
 //   - pool opens, reads and mounts the pools, and holds the locks of their volumes.
@@ -21,6 +21,9 @@
 //     holds plain results.
 //   - record defines the stored format: properties and dataset names.
 //   - class parses parameters, capabilities and sizes.
+//   - retention decides which snapshots and backups a policy keeps.
+//
+// Package importing takes volumes over from other CSI drivers. It builds on the service, so it is not one of the parts.
 //
 // A volume's ID consists of the pool's name and a component, the last element of the dataset's
 // name. An ID can be reused after a deletion, so exports are identified by the volume's UUID.

@@ -1,6 +1,3 @@
-// Package csi implements the csi.v1 gRPC services. They validate requests, call
-// pkg/controller or pkg/node, and convert the results and errors to CSI messages. Package
-// csi/v0 adapts these services to csi.v0.
 package csi
 
 import (

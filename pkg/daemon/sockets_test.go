@@ -165,10 +165,10 @@ func TestTheSecurityPageListsEachListenerOfTheSource(t *testing.T) {
 	succeed(t, err)
 	// The demo only looks for a free port. Each other call has a text of its row.
 	rows := map[string][]string{
-		"attach/iscsi/redirect/redirect.go": {"The iSCSI redirector"}, "command/demo/host.go": {""}, "command/join/token.go": {"during its join"},
+		"datapath/attach/iscsi/redirect/redirect.go": {"The iSCSI redirector"}, "cli/demo/host.go": {""}, "cli/join/token.go": {"during its join"},
 		"daemon/admin.go": {"`admin-*.sock`", "`config-*.sock`", "`holder-*.sock`"}, "daemon/daemon.go": {"`csi.sock`"}, "daemon/provider.go": {"`kms.sock`"},
 		"daemon/directory.go": {"| [Directory]"}, "daemon/http.go": {"| [Metrics"}, "daemon/keyservice.go": {"| [Key service]"},
-		"daemon/replication.go": {"| Replication | The"}, "daemon/routed.go": {"| [Calls of routers]"}, "plugin/viewer/viewer.go": {"| [`kubectl tarn ui`]"},
+		"daemon/replication.go": {"| Replication | The"}, "daemon/routed.go": {"| [Calls of routers]"}, "cli/plugin/viewer/viewer.go": {"| [`kubectl tarn ui`]"},
 	}
 	call, source := regexp.MustCompile(`\w\.Listen(TCP|UDP|Unix|Packet)?\("|ListenAndServe|:= listen\((c\.|socket)|\tserveCommands\(`), os.DirFS("..")
 	succeed(t, fs.WalkDir(source, ".", func(name string, _ fs.DirEntry, err error) error {

@@ -1,6 +1,3 @@
-// Package directory defines the reports that storage hosts publish about their pools, and the
-// rule by which a node locates a pool from those reports. The server that publishes a host's
-// reports is called the host's directory.
 package directory
 
 import (

@@ -1,9 +1,3 @@
-// Package kube contains Tarn's Kubernetes-specific code.
-//
-// [Client] is a minimal JSON client for the API server that authenticates with the pod's
-// service [Account]. [Recorder] reports problems of volumes and pools as events.
-// [DriverWatcher] checks the CSIDriver object against the configuration. [PersistentVolumes]
-// builds manifests for existing volumes and needs no cluster.
 package kube
 
 import (

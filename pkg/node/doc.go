@@ -12,8 +12,8 @@
 //  3. [Service.Stats], [Service.VolumeHealth] and [Service.Expand] serve a volume that is in use.
 //  4. [Service.Unpublish] and [Service.Unstage] undo the first two steps.
 //
-// The state is in the kernel and in the files of package [record], never in memory. A record is
-// written before the first side effect and removed after the last one is undone, so every call can
+// The state is in the kernel and in the files of package [stagerecord], never in memory. A record
+// is written before the first side effect and removed after the last one is undone, so every call can
 // be retried after a crash. Package [sweep] removes the attachments that have no record, package
 // trim discards free blocks, and package [tune] raises the kernel's I/O settings. Package [ready] decides
 // whether the node is ready.

@@ -16,7 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// LocalAttacher attaches the volumes of this machine's own pools. native.Attacher implements it, and documents the methods.
+// LocalAttacher attaches the volumes of this machine's own pools. local.Attacher implements it, and documents the methods.
 type LocalAttacher interface {
 	attach.Attacher
 	WhileGranted(ctx context.Context, t attach.Target, fn func() error) error

@@ -13,6 +13,11 @@ import (
 
 const controller = "pkg/controller"
 
+// isControllerPart excludes the import, which builds on the controller and keeps its own journal.
+func isControllerPart(file string) bool {
+	return within(file, controller) && !within(file, controller+"/importing")
+}
+
 // controllerFiles parses the files of the controller and its parts, without the tests.
 func controllerFiles(t *testing.T) map[string]*ast.File {
 	t.Helper()
@@ -69,7 +74,7 @@ func TestNoPartExportsALock(t *testing.T) {
 // All structured properties hold JSON.
 func TestOnlyRecordEncodesProperties(t *testing.T) {
 	for file, imports := range readImports(t) {
-		if within(file, controller) && !within(file, controller+"/record") && slices.Contains(imports, "encoding/json") {
+		if isControllerPart(file) && !within(file, controller+"/record") && slices.Contains(imports, "encoding/json") {
 			t.Errorf("%s imports encoding/json: define the stored format in %s/record", file, controller)
 		}
 	}

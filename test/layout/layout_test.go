@@ -23,6 +23,9 @@ const (
 var layers = [][]string{
 	{"cmd/kubectl-tarn", "cmd/tarn"},
 
+	// The groups that have only a doc.go.
+	{"pkg/auth", "pkg/base", "pkg/cli", "pkg/datapath", "pkg/diagnose", "pkg/fleet", "pkg/linux", "pkg/protect"},
+
 	// The kubectl plugin, and its other end in a pod.
 	{"pkg/cli/plugin"},
 	{"pkg/cli/plugin/answer", "pkg/cli/plugin/describe", "pkg/cli/plugin/trialclaim", "pkg/cli/plugin/followup", "pkg/cli/plugin/importer", "pkg/cli/plugin/survey"},

@@ -11,9 +11,9 @@ import (
 )
 
 // protocolNeutral lists the folders that must work for any protocol. Each may name one only in the
-// listed files.
+// listed files and folders. The import takes over the NFS shares and iSCSI targets of other drivers.
 var protocolNeutral = map[string][]string{
-	"pkg/controller": nil,
+	"pkg/controller": {"pkg/controller/importing"},
 	"pkg/csi":        nil,
 	"pkg/ephemeral":  nil,
 	"pkg/node":       {"pkg/node/nfs.go"},
@@ -23,7 +23,7 @@ var protocolNeutral = map[string][]string{
 func TestServicesNameNoProtocol(t *testing.T) {
 	for file := range readImports(t) {
 		for dir, allowed := range protocolNeutral {
-			if !within(file, dir) || slices.Contains(allowed, file) {
+			if !within(file, dir) || within(file, allowed...) {
 				continue
 			}
 			parsed, err := parser.ParseFile(token.NewFileSet(), path.Join(root, file), nil, 0)

@@ -24,7 +24,7 @@ type ExpandRequest struct {
 
 // Expand grows a volume, even while it is published. It returns the new size and whether the
 // node must also expand the volume. It succeeds if the volume is already large enough.
-// A disk that a local pod has mounted may have to wait: see access.Local.CheckResize.
+// A disk that a local pod has mounted may have to wait: see localaccess.Local.CheckResize.
 //
 // Only an export.Resizer needs an update. The NFS server reports a new quota immediately.
 // LIO reads the zvol's current size each time it needs the size (iblock_get_blocks in

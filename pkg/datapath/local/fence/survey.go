@@ -69,7 +69,7 @@ func (s *survey) readTables() (err error) {
 	return nil
 }
 
-// findBinds finds the peers and slaves of the storage host's own mount. The mount of a pod is never one, as package zfsmount explains.
+// findBinds finds the peers and slaves of the storage host's own mount. The mount of a pod is never one, as package localmount explains.
 func (s *survey) findBinds() {
 	s.binds, s.bindPlaces = nil, map[mount.Place]bool{}
 	for _, table := range [][]mount.Info{s.table, s.hostTable} {

@@ -20,7 +20,7 @@ const (
 	complete = 10000
 )
 
-// score rates the disks alone. Package fence keeps a complete but stale copy from being promoted.
+// score rates the disks alone. Package fencepeer keeps a complete but stale copy from being promoted.
 func score(r drbd.Resource) int {
 	isLost := func(v drbd.Volume) bool { return v.Disk != drbd.UpToDate && v.PeerDisk != drbd.UpToDate }
 	switch {
