@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -33,6 +34,8 @@ func TestMain(m *testing.M) {
 	case "kubectl":
 		os.Exit(loadCluster().kubectl(os.Args[1:]))
 	case "tarn":
+		// A terminal's signal does not reach a pod, so the command must not end before the plugin has the signal.
+		must(0, syscall.Setpgid(0, 0))
 		os.Exit(loadCluster().tarn(os.Args[1:]))
 	}
 	os.Exit(m.Run())
