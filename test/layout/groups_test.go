@@ -90,6 +90,22 @@ func TestTheDesignShowsTheGroups(t *testing.T) {
 	}
 }
 
+func TestTheDesignNamesExistingPackages(t *testing.T) {
+	page, err := os.ReadFile(path.Join(root, "docs/development/design.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := regexp.MustCompile("`([a-z]+(?:/[a-z0-9]+)*)`(?:,| \\|)").FindAllStringSubmatch(string(page), -1)
+	if len(names) == 0 {
+		t.Fatal("the page has no table of packages")
+	}
+	for _, name := range names {
+		if layerOf("pkg/"+name[1]) < 0 {
+			t.Errorf("the table names %s, which is not a package", name[1])
+		}
+	}
+}
+
 func TestNoTwoPackagesShareAName(t *testing.T) {
 	folders := map[string]string{}
 	for file := range readImports(t) {
