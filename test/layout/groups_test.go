@@ -95,7 +95,9 @@ func TestTheDesignNamesExistingPackages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	names := regexp.MustCompile("`([a-z]+(?:/[a-z0-9]+)*)`(?:,| \\|)").FindAllStringSubmatch(string(page), -1)
+	_, table, _ := strings.Cut(string(page), "| To find |")
+	table, _, _ = strings.Cut(table, "\n\n")
+	names := regexp.MustCompile("`([a-z0-9/]+)`").FindAllStringSubmatch(table, -1)
 	if len(names) == 0 {
 		t.Fatal("the page has no table of packages")
 	}
