@@ -15,7 +15,8 @@ import (
 func (g *Guard) BeginBelow(ctx context.Context, dataset string, bytes int64) (context.Context, *Lease, error) {
 	job := Job{Bytes: bytes, isBeside: true}
 	for _, p := range g.sharing(dataset) {
-		if isBelow := strings.HasPrefix(dataset+"/", p.Parent+"/"); p.Err() == nil && job.isBeside {
+		if p.Err() == nil && job.isBeside {
+			isBelow := strings.HasPrefix(dataset+"/", p.Parent+"/")
 			job.Pool, job.isBeside = p, !isBelow
 		}
 	}

@@ -134,7 +134,8 @@ func (l *Lease) read(ctx context.Context) (r reading, err error) {
 		r.taken, r.promised, r.most = r.taken+other.taken, r.promised+max(other.job.Bytes, other.taken), r.most+max(other.job.MostBytes, other.taken)
 		r.isUnbounded = r.isUnbounded || other.job.Bytes == 0
 	}
-	if l.isVacant = l.isVacant && !l.guard.isInUse(l.job.Pool); l.isVacant {
+	l.isVacant = l.isVacant && !l.guard.isInUse(l.job.Pool)
+	if l.isVacant {
 		r.total = 0
 	}
 	return r, nil
@@ -183,7 +184,8 @@ func (l *Lease) admit(ctx context.Context, plannedBytes int64) (reading, error) 
 	if enough > 0 {
 		no.wanted = enough + others + plannedBytes - r.taken + r.jobLimit()
 	}
-	if no.text = fmt.Sprintf("pool %q can spare only %s", l.job.Pool.Name, rounded(spare)); needed > 0 {
+	no.text = fmt.Sprintf("pool %q can spare only %s", l.job.Pool.Name, rounded(spare))
+	if needed > 0 {
 		no.text = amount + ", but " + no.text
 	}
 	if others+plannedBytes > 0 {
@@ -274,7 +276,8 @@ func (g *Guard) Check(ctx context.Context, job Job, plan *Plan) error {
 	var no *refusal
 	if errors.As(err, &no) {
 		fits := false
-		if err = nil; no.wanted > 0 {
+		err = nil
+		if no.wanted > 0 {
 			fits, err = op.Get(ctx, g.runner(), func(ctx context.Context) (bool, error) {
 				return g.couldFit(ctx, Needs{job.Pool: no.wanted})
 			})

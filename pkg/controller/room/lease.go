@@ -150,7 +150,8 @@ func (l *Lease) review(ctx context.Context, marginBytes int64) error {
 			return err
 		}
 	}
-	if l.last = r; left <= marginBytes {
+	l.last = r
+	if left <= marginBytes {
 		l.stop(r)
 	}
 	return nil
@@ -179,7 +180,8 @@ func (l *Lease) Explain(err error) error {
 	}
 	l.ledger.mu.Lock()
 	defer l.ledger.mu.Unlock()
-	if l.hasReturned = true; err == nil {
+	l.hasReturned = true
+	if err == nil {
 		return nil
 	}
 	if l.ctx.Err() == nil && l.last.isTight() {

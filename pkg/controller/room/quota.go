@@ -63,7 +63,8 @@ func (l *Lease) failWrites(ctx context.Context) error {
 		return nil
 	}
 	d, err := l.guard.spaceOf(ctx, l.job.Pool.Dataset(record.IncomingDir))
-	if have := d.QuotaBytes; err != nil || have > 0 && have <= d.UsedBytes {
+	isQuotaReached := d.QuotaBytes > 0 && d.QuotaBytes <= d.UsedBytes
+	if err != nil || isQuotaReached {
 		return wrapRead(l.job.Pool, err)
 	}
 	l.hasQuota = true

@@ -125,7 +125,8 @@ func (g *Guard) spareFor(ctx context.Context, req SnapshotRequest, dataset strin
 		spare = s.available - s.headroom()
 	case ForSavepoint:
 		s, err = g.Measure(ctx, p)
-		if spare = s.expected() - s.floor(); neededBytes > 0 {
+		spare = s.expected() - s.floor()
+		if neededBytes > 0 {
 			spare = s.expected() - s.headroom() - req.LaterBytes
 		}
 	case ForImport:

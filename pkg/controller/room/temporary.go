@@ -38,7 +38,8 @@ type holdings struct {
 func (h *holdings) set(name string, bytes int64) (sum, count int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.bytes[name] = bytes; bytes == 0 {
+	h.bytes[name] = bytes
+	if bytes == 0 {
 		delete(h.bytes, name)
 	}
 	for _, n := range h.bytes {
@@ -95,7 +96,9 @@ func (w *snapshotWatch) poll(ctx context.Context) error {
 	sum, count := w.all.set(w.name, w.held)
 	// The trash need not yield while the pool lacks its headroom only because of the snapshots.
 	w.pauseEvictions(sum > 0 && w.last.available+sum >= w.last.headroom())
-	if sum > g.snapshotAllowance(p, w.last, sum) && w.held*count >= sum {
+	holdTooMuch := sum > g.snapshotAllowance(p, w.last, sum)
+	isAmongLargest := w.held*count >= sum
+	if holdTooMuch && isAmongLargest {
 		w.cancel(g.exhausted(p, fmt.Errorf("it was stopped, because its snapshot holds %s and pool %q has only %s of space left", rounded(w.held), p.Name, rounded(w.last.available))))
 	}
 	return nil

@@ -43,10 +43,7 @@ type eviction struct {
 func newTrashGraph(tombstones []*record.Volume, list []trashed, found record.Descendants, deleteForeign bool) trashGraph {
 	g := trashGraph{nodes: map[string]*tombstoneNode{}, origins: map[string]zfs.Dataset{}, destroyed: map[string]bool{}}
 	hasChild, isTombstone := found.Parents(), map[string]bool{}
-	keeps := func(snapshot zfs.Dataset) bool {
-		mayDestroy := record.IsScheduled(snapshot.Name) || deleteForeign && record.IsForeignSnapshot(snapshot)
-		return !endsWithClones(snapshot) && (!mayDestroy || snapshot.Bytes("userrefs") > 0)
-	}
+	keeps := func(snapshot zfs.Dataset) bool { return keepsTombstone(snapshot, deleteForeign) }
 	for _, r := range tombstones {
 		name := r.Dataset.Name
 		isTombstone[name] = true
@@ -76,7 +73,8 @@ func newTrashGraph(tombstones []*record.Volume, list []trashed, found record.Des
 	for _, expires := range []bool{true, false} {
 		for _, e := range list {
 			if n := g.nodes[e.Dataset]; n != nil && e.Expires.IsZero() != expires {
-				if n.entry = &e; e.record.IsGuarded() {
+				n.entry = &e
+				if e.record.IsGuarded() {
 					g.guarded = append(g.guarded, e)
 				} else {
 					g.trash = append(g.trash, e)
@@ -85,6 +83,21 @@ func newTrashGraph(tombstones []*record.Volume, list []trashed, found record.Des
 		}
 	}
 	return g
+}
+
+// keepsTombstone reports whether a snapshot prevents the eviction of its tombstone.
+func keepsTombstone(snapshot zfs.Dataset, deleteForeign bool) bool {
+	if endsWithClones(snapshot) {
+		return false
+	}
+	if isHeld := snapshot.Bytes("userrefs") > 0; isHeld {
+		return true
+	}
+	if record.IsScheduled(snapshot.Name) {
+		return false
+	}
+	mayDestroy := deleteForeign && record.IsForeignSnapshot(snapshot)
+	return !mayDestroy
 }
 
 // withGuarded returns the graph in which the guarded volumes may be evicted too, after the others.
@@ -120,7 +133,13 @@ func (g trashGraph) steps(evicted []trashed) (list []eviction) {
 	for _, e := range evicted {
 		for n := g.nodes[e.Dataset]; n != nil; n = n.origin {
 			name := n.record.Dataset.Name
-			if gone[name] || g.nodes[name] == nil || n.entry != nil && !allowed[name] || slices.ContainsFunc(n.clones, remains) {
+			if isCandidate := !gone[name] && g.nodes[name] != nil; !isCandidate {
+				break
+			}
+			if staysInTrash := n.entry != nil && !allowed[name]; staysInTrash {
+				break
+			}
+			if hasClones := slices.ContainsFunc(n.clones, remains); hasClones {
 				break
 			}
 			gone[name] = true

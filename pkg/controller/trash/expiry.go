@@ -53,17 +53,23 @@ func (c *expiryClock) check(list []trashed, now instant) (expired, postponed []t
 			at = now.uptime + remainingTime(e, now.wall)
 		}
 		due[key] = at
-		switch {
-		case !now.wall.After(e.Expires):
-		case now.uptime >= at && e.isClaimed:
-			if graceEnds[key] = cmp.Or(c.graceEnds[key], now.uptime+claimGrace); now.uptime >= graceEnds[key] {
-				expired = append(expired, e)
-			}
-		case now.uptime >= at:
-			expired = append(expired, e)
-		case !seen:
-			postponed = append(postponed, e)
+		isPastExpiry, hasRunItsTime := now.wall.After(e.Expires), now.uptime >= at
+		if !isPastExpiry {
+			continue
 		}
+		if !hasRunItsTime {
+			if !seen {
+				postponed = append(postponed, e)
+			}
+			continue
+		}
+		if e.isClaimed {
+			graceEnds[key] = cmp.Or(c.graceEnds[key], now.uptime+claimGrace)
+			if isInGrace := now.uptime < graceEnds[key]; isInGrace {
+				continue
+			}
+		}
+		expired = append(expired, e)
 	}
 	c.due, c.graceEnds = due, graceEnds
 	return expired, postponed

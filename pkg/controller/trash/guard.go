@@ -24,10 +24,13 @@ func (b *Bin) Hold(ctx context.Context, r *record.Volume) { b.HoldFor(ctx, r, ho
 func (b *Bin) HoldFor(ctx context.Context, r *record.Volume, least time.Duration) {
 	mark, least := *r.Trash, max(least, holdTime/2)
 	isNear := time.Until(mark.Until) < least
-	if mark.Until.IsZero() || mark.IsClaimed && !isNear {
+	neverExpires := mark.Until.IsZero()
+	isHeldLongEnough := mark.IsClaimed && !isNear
+	if neverExpires || isHeldLongEnough {
 		return
 	}
-	if mark.IsClaimed = true; isNear {
+	mark.IsClaimed = true
+	if isNear {
 		mark.Until = time.Now().UTC().Add(least + holdTime/2)
 	}
 	s, err := mark.Setting()
@@ -62,8 +65,12 @@ func (b *Bin) needsFloorWithout(p *pool.Pool, dataset string) bool {
 func (b *Bin) reserveAgain(ctx context.Context, p *pool.Pool, r *record.Volume, finalName string) (warning string, err error) {
 	warning, err = b.pools.ReserveAgain(ctx, r, finalName)
 	missing := r.MissingReservation(class.SizeSettings(r.Params, r.SizeBytes))
-	if warning != "" || err != nil || r.Params.Thin || len(missing) == 0 || !b.needsFloorWithout(p, r.Dataset.Name) {
+	if warning != "" || err != nil {
 		return warning, err
+	}
+	hasTakenSpace := !r.Params.Thin && len(missing) > 0
+	if !hasTakenSpace || !b.needsFloorWithout(p, r.Dataset.Name) {
+		return "", nil
 	}
 	// Only ZFS can compute the reservation of a zvol, so this check comes second.
 	free, err := b.guard.Measure(ctx, p)

@@ -47,7 +47,9 @@ func (b *Bin) restoreHeadroom(ctx context.Context, p *pool.Pool) error {
 			sum = size{math.MaxInt64, math.MaxInt64}
 		}
 		needsSavepoints := free.BelowFloor() > 0 && b.hasSavepoints(p)
-		if headroomShortfall(free, sum.freeable) == 0 && floorShortfall(free, sum.total) == 0 && !needsSavepoints {
+		needsTrash := headroomShortfall(free, sum.freeable) > 0
+		needsGuarded := floorShortfall(free, sum.total) > 0
+		if !needsTrash && !needsGuarded && !needsSavepoints {
 			return nil
 		}
 		g, _, err := b.measureTrash(ctx, p)
@@ -60,9 +62,11 @@ func (b *Bin) restoreHeadroom(ctx context.Context, p *pool.Pool) error {
 		}
 		if needsSavepoints {
 			var hasYielded bool
-			if hasYielded, err = b.yieldSavepoint(ctx, p, g, free.BelowFloor()); hasYielded {
+			hasYielded, err = b.yieldSavepoint(ctx, p, g, free.BelowFloor())
+			if hasYielded {
 				continue
-			} else if errors.Is(err, fault.Busy) {
+			}
+			if errors.Is(err, fault.Busy) {
 				return err
 			}
 		}
@@ -92,7 +96,8 @@ func (b *Bin) Clean(ctx context.Context, p *pool.Pool, changed bool) {
 			return errors.Join(failures, b.restoreHeadroom(ctx, p))
 		}
 		_, list, err := b.measureTrash(ctx, p)
-		if t.changed.Store(err != nil); err != nil {
+		t.changed.Store(err != nil)
+		if err != nil {
 			return errors.Join(failures, err)
 		}
 		t.cleaned = list

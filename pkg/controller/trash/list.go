@@ -41,10 +41,11 @@ func (l Contents) Find(name string) (report.TrashEntry, error) {
 			found, uuids = e, append(uuids, e.UUID+" (deleted "+e.Deleted.Local().Format(time.RFC3339)+")")
 		}
 	}
+	isNamedExactly := name == found.UUID || name == found.ID
 	switch {
 	case len(uuids) > 1:
 		return report.TrashEntry{}, fault.New(fault.Invalid, "%q matches several deleted volumes: use one of the UUIDs %s", name, strings.Join(uuids, ", "))
-	case len(uuids) == 1 && l.NeedsUUID && name != found.UUID && name != found.ID:
+	case len(uuids) == 1 && l.NeedsUUID && !isNamedExactly:
 		return report.TrashEntry{}, fmt.Errorf("%q may also be in a pool that cannot be read: pass %s if you mean that volume\n%w", name, uuids[0], l.Err())
 	case len(uuids) == 1:
 		return found, nil

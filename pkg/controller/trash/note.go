@@ -82,15 +82,22 @@ func (b *Bin) outdatedNotes(p *pool.Pool, notes map[string]record.Note, kind rec
 	var spare []string
 	for _, uuid := range slices.SortedFunc(maps.Keys(notes), func(x, y string) int { return notes[x].Ended.Compare(notes[y].Ended) }) {
 		n := notes[uuid]
-		switch isOld := time.Since(n.Ended) > noteLifetime; {
-		case isOld && len(n.Predecessors) == 0, kind == record.Expired && latest.Covers(uuid, n):
+		isOld := time.Since(n.Ended) > noteLifetime
+		isObsolete := isOld && len(n.Predecessors) == 0
+		isCovered := kind == record.Expired && latest.Covers(uuid, n)
+		switch {
+		case isObsolete || isCovered:
 			outdated = append(outdated, uuid)
 		case isOld || kind == record.Expired:
 			spare = append(spare, uuid)
 		}
 	}
 	for _, uuid := range spare {
-		if n := notes[uuid]; len(notes)-len(outdated) >= maxNotes && (len(n.Predecessors) == 0 || !b.mayHaveVolumeOf(p, n.Owner)) {
+		if isWithinLimit := len(notes)-len(outdated) < maxNotes; isWithinLimit {
+			break
+		}
+		n := notes[uuid]
+		if isNeeded := len(n.Predecessors) > 0 && b.mayHaveVolumeOf(p, n.Owner); !isNeeded {
 			outdated = append(outdated, uuid)
 		}
 	}
@@ -101,6 +108,7 @@ func (b *Bin) outdatedNotes(p *pool.Pool, notes map[string]record.Note, kind rec
 func (b *Bin) mayHaveVolumeOf(p *pool.Pool, o volume.Owner) bool {
 	return slices.ContainsFunc(b.pools.All(), func(other *pool.Pool) bool {
 		found, err := other.Index.DatasetsOf(other.Name, o)
-		return len(found) > 0 || err != nil && other == p
+		isUnknown := err != nil && other == p
+		return len(found) > 0 || isUnknown
 	})
 }

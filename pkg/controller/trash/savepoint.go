@@ -94,7 +94,8 @@ func (b *Bin) takeSavepoint(ctx context.Context, p *pool.Pool, permit room.Permi
 			return err
 		}
 	}
-	if point.Until = point.At.Add(rebind.Keep); rebind.Keep == 0 {
+	point.Until = point.At.Add(rebind.Keep)
+	if rebind.Keep == 0 {
 		point.Until = point.At.Add(class.KeepForRebind)
 	}
 	points.Kept, points.Last = slices.Concat(points.Without(point.Name()).Kept, []record.Savepoint{point}), record.Saving{Volume: rebind.To.Component, Savepoint: point}

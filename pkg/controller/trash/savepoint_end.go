@@ -46,7 +46,8 @@ func (b *Bin) destroySavepoint(ctx context.Context, p *pool.Pool, snapshot strin
 	err := b.pools.Background("destroy the snapshot of a rebind", p.Name, id.String()).Do(ctx, func(ctx context.Context) error {
 		d, err := b.cfg.ZFS.Lookup(ctx, dataset)
 		points := record.ReadSavepoints(d)
-		if errors.Is(err, zfs.ErrNotExist) || err == nil && !points.Has(name) {
+		hasEnded := err == nil && !points.Has(name)
+		if errors.Is(err, zfs.ErrNotExist) || hasEnded {
 			return nil
 		}
 		if err == nil {
@@ -79,15 +80,18 @@ func (b *Bin) yieldSavepoint(ctx context.Context, p *pool.Pool, g trashGraph, sh
 	var total int64
 	for _, d := range found {
 		id, isVolume := p.VolumeOf(d.Name)
-		if oldest, bytes := measureSavepoints(d, snapshots[d.Name]); isVolume && record.IsMarked(d) {
-			if total += bytes; bytes > largest.UsedBytes {
-				largest = report.Eviction{TrashEntry: report.TrashEntry{ID: id.String(), UUID: record.UUIDOf(d), Dataset: d.Name, UsedBytes: bytes}, Snapshot: oldest}
-			}
+		if !isVolume || !record.IsMarked(d) {
+			continue
+		}
+		oldest, bytes := measureSavepoints(d, snapshots[d.Name])
+		total += bytes
+		if bytes > largest.UsedBytes {
+			largest = report.Eviction{TrashEntry: report.TrashEntry{ID: id.String(), UUID: record.UUIDOf(d), Dataset: d.Name, UsedBytes: bytes}, Snapshot: oldest}
 		}
 	}
 	all := g.withGuarded()
 	ordinary, withGuarded := g.gain(g.trash), all.gain(all.trash)
-	if total == 0 || total+ordinary < shortfall && (withGuarded >= shortfall || total+withGuarded < shortfall) {
+	if !savepointsHelp(shortfall, total, ordinary, withGuarded) {
 		return false, nil
 	}
 	if err := b.destroySavepoint(ctx, p, largest.Dataset+"@"+largest.Snapshot); err != nil {
@@ -97,6 +101,22 @@ func (b *Bin) yieldSavepoint(ctx context.Context, p *pool.Pool, g trashGraph, sh
 	largest.At = time.Now()
 	b.trashes[p].addEviction(largest)
 	return true, nil
+}
+
+// savepointsHelp reports whether a pool that lacks shortfall bytes must give up savepoints. The other arguments are the
+// bytes that all savepoints would free, the trash without its guarded volumes, and the whole trash.
+func savepointsHelp(shortfall, savepoints, ordinary, withGuarded int64) bool {
+	if savepoints == 0 {
+		return false
+	}
+	if savesGuarded := savepoints+ordinary >= shortfall; savesGuarded {
+		return true
+	}
+	if trashSuffices := withGuarded >= shortfall; trashSuffices {
+		return false
+	}
+	bothSuffice := savepoints+withGuarded >= shortfall
+	return bothSuffice
 }
 
 // measureSavepoints returns the oldest savepoint of a volume that can be destroyed now, and the space that all of these
@@ -110,7 +130,9 @@ func measureSavepoints(d zfs.Dataset, snapshots []zfs.Dataset) (oldest string, b
 			others += s.Bytes("used")
 			continue
 		}
-		if count, own = count+1, own+s.Bytes("used"); oldest == "" || name < oldest {
+		count++
+		own += s.Bytes("used")
+		if oldest == "" || name < oldest {
 			oldest = name
 		}
 	}
