@@ -131,6 +131,16 @@ func TestLocalPodEndsBesideAReader(t *testing.T) {
 	}
 	writer.stop()
 
+	realhost.Sh(t, "modprobe", "loop")
+	realhost.Sh(t, "truncate", "--size=1M", v.target()+"/image")
+	loop := strings.TrimSpace(realhost.Sh(t, "losetup", "--find", "--show", v.target()+"/image")) // it writes without a process
+	_, err = nodeV0().NodeUnpublishVolume(deadline(t), &csiv0.NodeUnpublishVolumeRequest{VolumeId: v.id, TargetPath: v.target()})
+	detachErr := v.tryUnpublish(v.node)
+	realhost.Sh(t, "losetup", "--detach", loop)
+	wantFailure(t, err, "still in use")
+	wantFailure(t, detachErr, "leftover mount", "busy")
+	v.up()
+
 	nextPod := v.startPod() // it has its own mount
 	v.nodeUnpublish()
 	v.unstage()

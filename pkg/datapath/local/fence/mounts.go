@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
@@ -33,11 +35,21 @@ func (f Fence) UnmountBesideReaders(g grant.Grant, path string) (isUnmounted boo
 	}
 	top := mounts[len(mounts)-1]
 	hasChildren := slices.ContainsFunc(s.table, func(m mount.Info) bool { return m.ParentID == top.ID }) // they would end too
-	if !s.isDataset(top) || hasChildren || !found.isBusyForReaders(mount.PlaceOf(s.table, top)) {
+	if !s.isDataset(top) || hasChildren || !found.isBusyForReaders(mount.PlaceOf(s.table, top)) || mayHaveLoop(top) {
 		return false, nil
 	}
 	err = unmountWith(top.Target, unix.MNT_DETACH)
 	return err == nil, err
+}
+
+// mayHaveLoop reports whether a loop device may have a file of a mount open. No process shows that file, so only the
+// kernel's refusal to unmount does. The file's path is longer if it was opened through a container's copy of the mount.
+func mayHaveLoop(m mount.Info) bool {
+	files, err := filepath.Glob("/sys/block/loop*/loop/backing_file")
+	return err != nil || slices.ContainsFunc(files, func(file string) bool {
+		path, err := os.ReadFile(file)
+		return ignoreGone(err) != nil || strings.Contains(string(path), m.Target+"/")
+	})
 }
 
 // isCovered reports whether a placeholder hides a mount.
@@ -100,7 +112,7 @@ func (s *survey) remove(m mount.Info, found usage) error {
 		return err
 	}
 	err := unmount(m.Target)
-	if errors.Is(err, unix.EBUSY) && found.isBusyForReaders(place) {
+	if errors.Is(err, unix.EBUSY) && found.isBusyForReaders(place) && !mayHaveLoop(m) {
 		err = unmountWith(m.Target, unix.MNT_DETACH)
 	}
 	if err := errors.Join(err, s.readTables()); err != nil || s.isOfVolume(parent) || s.isPlaceOnHost(place) {
