@@ -28,10 +28,12 @@ func (p *Pool) admit(ctx context.Context, l local, sender state) error {
 	case !l.exists():
 	case own.ID != theirs.ID:
 		tree, err := p.tree(ctx)
+		hasData := slices.ContainsFunc(tree, func(e *manifest.Entry) bool { return !e.IsContainer() })
+		wasNeverCopied := l.isActive() && own.Synced.IsZero() && own.Term == 0
 		switch {
 		case err != nil:
 			return err
-		case !slices.ContainsFunc(tree, func(e *manifest.Entry) bool { return !e.IsContainer() }) && l.isActive() && own.Synced.IsZero() && own.Term == 0:
+		case !hasData && wasNeverCopied:
 			// An empty pool has no data to lose.
 		case own.ID == "":
 			return refuse("the receiver's parent %s is not empty: configure a parent that does not exist yet", p.Parent)

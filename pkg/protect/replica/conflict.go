@@ -78,8 +78,11 @@ const (
 // conflictOf returns the conflict between this host and another one, and its remedy. Both are empty without a conflict.
 func conflictOf(own, other state) (conflict, remedy string) {
 	isSamePool := own.Role.ID == other.Role.ID
+	otherHasPool := other.ParentGUID != ""
+	isEitherCopied := own.Role.IsCopied() || other.Role.IsCopied()
 	switch {
-	case own.Role.IsStandby || other.ParentGUID == "" || !own.Role.IsCopied() && !other.Role.IsCopied() || other.Role.Supersedes(own.Role.Lineage):
+	case own.Role.IsStandby || !otherHasPool || !isEitherCopied:
+	case other.Role.Supersedes(own.Role.Lineage):
 	case own.IsActive && other.IsActive:
 		return "two hosts have an active copy", chooseActive
 	case other.IsActive:

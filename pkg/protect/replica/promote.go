@@ -44,7 +44,8 @@ func (p *Pool) contents(ctx context.Context, l local, readData bool) (Contents, 
 	if err != nil {
 		return Contents{}, err
 	}
-	if p.show(l); readData {
+	p.show(l)
+	if readData {
 		if err := p.Measure(ctx); err != nil {
 			return Contents{}, err
 		}
@@ -177,8 +178,10 @@ func (p *Pool) whileAlone(ctx context.Context, again bool, fn func(context.Conte
 		cancel.(context.CancelCauseFunc)(fault.New(fault.Aborted, "a promotion of pool %s has begun", p.Name))
 	}
 	return p.change(ctx, func(ctx context.Context, l *local) error {
-		isSame := reflect.DeepEqual(l.role, before.role) || again && l.isActive() && l.role.Term == before.role.Term // rounds change an active role
-		if p.setIncoming(nil); !isSame {
+		isStillActive := again && l.isActive() && l.role.Term == before.role.Term // rounds change an active role
+		isSame := reflect.DeepEqual(l.role, before.role) || isStillActive
+		p.setIncoming(nil)
+		if !isSame {
 			return fault.New(fault.Aborted, "the role of pool %s has just changed: see `tarn pool status`", p.Name)
 		}
 		return fn(ctx, l, next, answers)

@@ -37,7 +37,8 @@ func (p *Pool) setIncoming(round *receive.Round) {
 	if p.incoming != nil {
 		p.incoming.cancel()
 	}
-	if p.incoming = nil; round != nil {
+	p.incoming = nil
+	if round != nil {
 		ctx, cancel := context.WithCancel(context.Background())
 		p.incoming = &incomingRound{round, ctx, cancel}
 	}
@@ -189,7 +190,8 @@ func (r receiver) commit(ctx context.Context, c commitment) (outcome manifest.Ou
 		if outcome, err = round.Commit(ctx); err != nil {
 			return err
 		}
-		if r.showFindings(round.Findings); !round.IsComplete(outcome) {
+		r.showFindings(round.Findings)
+		if !round.IsComplete(outcome) {
 			return nil
 		}
 		role := l.role

@@ -57,7 +57,8 @@ func (r Repairs) Accept(ctx context.Context, dryRun bool) (copies []string, err 
 		if conflict, _ := conflictOf(sender.state, own); conflict == "" {
 			return fault.New(fault.Precondition, "this host has no copy of pool %s that conflicts with %s: see `tarn pool status`", p.Name, sender.host.Addr())
 		}
-		if copies = p.compareCopies(ctx, own, sender); dryRun {
+		copies = p.compareCopies(ctx, own, sender)
+		if dryRun {
 			return nil
 		}
 		role := following(*l, sender.state, sender.host.Addr())

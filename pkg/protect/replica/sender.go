@@ -112,7 +112,8 @@ func (p *Pool) lockSending(ctx context.Context) (unlock func(), err error) {
 func (p *Pool) standbyOf(role record.Role) netip.AddrPort {
 	for _, host := range p.cfg.Hosts {
 		// Version 0.3.0 has not stored the previous host.
-		if p.IsStandbyHost && role.Term > 0 && (host.Addr().String() == role.Host || len(p.cfg.Hosts) == 1) {
+		isPreviousHost := host.Addr().String() == role.Host || len(p.cfg.Hosts) == 1
+		if p.IsStandbyHost && role.Term > 0 && isPreviousHost {
 			return host
 		}
 	}
@@ -158,7 +159,8 @@ func (p *Pool) sync(ctx context.Context, host netip.AddrPort, resend string) err
 	if err != nil {
 		return err
 	}
-	if k.sender.Resend = resend; resend != "" && !k.remote.ListsRounds {
+	k.sender.Resend = resend
+	if resend != "" && !k.remote.ListsRounds {
 		return fault.New(fault.Precondition, "the standby on %s cannot receive a volume again: upgrade Tarn there", host.Addr())
 	}
 	result, err := k.round(ctx, standing, new(send.Progress))

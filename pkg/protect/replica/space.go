@@ -45,7 +45,8 @@ func (p *Pool) CheckSpace(ctx context.Context) error {
 		p.releasePins()
 	}
 	// A full pool could not create the bookmarks, so they come early if no round will free the space.
-	isAtRisk := pressure.IsCritical() || pressure.IsLow && !p.expectsRound()
+	staysLow := pressure.IsLow && !p.expectsRound()
+	isAtRisk := pressure.IsCritical() || staysLow
 	if err != nil || !isAtRisk || !p.pace.IsDue(pressure) {
 		return err
 	}

@@ -38,7 +38,9 @@ func IsForeignProperty(name string) bool {
 // IsNote reports whether a property belongs to Manifest.Notes.
 func IsNote(name string) bool {
 	ofParent, ok := strings.CutPrefix(name, volume.PropParent)
-	return ok && (ofParent == "" || IsForeignProperty(ofParent)) || strings.HasPrefix(name, volume.PropDestroyed) && isUserProperty(name)
+	describesParent := ok && (ofParent == "" || IsForeignProperty(ofParent))
+	listsDeletion := strings.HasPrefix(name, volume.PropDestroyed) && isUserProperty(name)
+	return describesParent || listsDeletion
 }
 
 // NotesOf returns Manifest.Notes. It always sets the key volume.PropParent without a suffix, so that a receiver can
@@ -58,7 +60,11 @@ func NotesOf(parent, incoming zfs.Dataset) map[string]string {
 
 // IsCopied reports whether a round copies a property of a volume.
 func IsCopied(name string) bool {
-	return isUserProperty(name) && name != volume.PropReplaces && name != volume.PropDamaged || slices.Contains(inheritable, name) || Resets[name] != ""
+	describesCopy := name == volume.PropReplaces || name == volume.PropDamaged
+	if isUserProperty(name) && !describesCopy {
+		return true
+	}
+	return slices.Contains(inheritable, name) || Resets[name] != ""
 }
 
 // PropertiesOf returns the properties that the copy of a dataset or snapshot must have.
@@ -70,9 +76,16 @@ func PropertiesOf(d zfs.Dataset) map[string]string {
 	_, hasContent := record.StoredContent(d)
 	for _, name := range d.OwnPropertyNames("") {
 		value, _ := d.Own(name)
-		mustBeLocal := strings.HasPrefix(name, volume.PropNode) || name == volume.PropFilesystemID || name == volume.PropContent && !hasContent
+		isInvalidContent := name == volume.PropContent && !hasContent
+		mustBeLocal := strings.HasPrefix(name, volume.PropNode) || name == volume.PropFilesystemID || isInvalidContent
+		if mustBeLocal && d.IsReceived(name) {
+			continue
+		}
+		if isNativeOfSnapshot := d.Snapshot() && !isUserProperty(name); isNativeOfSnapshot {
+			continue
+		}
 		isReset := Resets[name] != "" && (value == Resets[name] || value == "0")
-		if IsCopied(name) && !isReset && !(mustBeLocal && d.IsReceived(name)) && (!d.Snapshot() || isUserProperty(name)) {
+		if IsCopied(name) && !isReset {
 			properties[name] = value
 		}
 	}

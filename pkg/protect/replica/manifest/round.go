@@ -57,6 +57,8 @@ func HasReached(rounds []string, round string) bool {
 	began, unknown := TimeOf(round)
 	return slices.ContainsFunc(rounds, func(name string) bool {
 		other, err := TimeOf(name)
-		return name == round || prefixOf(name) == prefixOf(round) && err == nil && unknown == nil && other.After(began)
+		isLater := err == nil && unknown == nil && other.After(began)
+		hasSameReceiver := prefixOf(name) == prefixOf(round)
+		return name == round || (hasSameReceiver && isLater)
 	})
 }

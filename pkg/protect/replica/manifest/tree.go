@@ -90,7 +90,9 @@ func (e *Entry) IsContainer() bool {
 // IsScratch reports whether a name below the parent is that of a temporary dataset of a backup or a restore.
 func IsScratch(path string) bool {
 	name, isIncoming := strings.CutPrefix(path, record.IncomingDir+"/")
-	return isIncoming && !strings.Contains(name, "/") && (strings.HasPrefix(name, record.BackupPrefix) || strings.HasPrefix(name, record.RestorePrefix))
+	isChild := isIncoming && !strings.Contains(name, "/")
+	hasScratchName := strings.HasPrefix(name, record.BackupPrefix) || strings.HasPrefix(name, record.RestorePrefix)
+	return isChild && hasScratchName
 }
 
 // Has reports whether the entry itself has a property.

@@ -43,7 +43,9 @@ func (c Copy) finishPartials(ctx context.Context, l listing) (changed bool, err 
 	}
 	var complete []*manifest.Entry
 	for uuid, e := range l.partials {
-		if name, _ := e.Own(volume.PropReplaces); manifest.IsVolumeName(name) && (owners[name] == nil || owners[name] == l.volumes[uuid]) {
+		name, _ := e.Own(volume.PropReplaces)
+		isNameAvailable := owners[name] == nil || owners[name] == l.volumes[uuid]
+		if manifest.IsVolumeName(name) && isNameAvailable {
 			complete = append(complete, e)
 		}
 	}
@@ -67,11 +69,7 @@ func (c Copy) finishPartials(ctx context.Context, l listing) (changed bool, err 
 
 // displace retires the old dataset of a volume. The partial dataset takes over the snapshots that both share.
 func (c Copy) displace(ctx context.Context, l listing, old manifest.Entry, partial *manifest.Entry) error {
-	// The sender may have lost the volume or its snapshots, and have only an older backup.
-	isLastCopy := absenceOf(&old) != "" || !isReplacement(partial, old.UUID()) && old.Origin != partial &&
-		slices.ContainsFunc(old.Snapshots, func(s zfs.Dataset) bool {
-			return record.IsMarked(s) && !record.IsHiddenName(manifest.ShortName(s)) && partial.Index(manifest.GUID(s)) < 0
-		})
+	isLastCopy := hasLastCopy(&old, partial)
 	if isReplacement(partial, old.UUID()) {
 		if err := c.ZFS.Promote(ctx, partial.Name); err != nil {
 			return err
@@ -79,4 +77,19 @@ func (c Copy) displace(ctx context.Context, l listing, old manifest.Entry, parti
 		old.Snapshots = old.Snapshots[old.Index(partial.OriginGUID)+1:]
 	}
 	return c.retire(ctx, &old, isLastCopy || c.mustKeep(l, &old))
+}
+
+// hasLastCopy reports whether the old dataset of a volume may have data that its partial dataset lacks. The sender may
+// have lost the volume or its snapshots, and have only an older backup.
+func hasLastCopy(old, partial *manifest.Entry) bool {
+	if hasVanished := absenceOf(old) != ""; hasVanished {
+		return true
+	}
+	if sharesHistory := isReplacement(partial, old.UUID()) || old.Origin == partial; sharesHistory {
+		return false
+	}
+	return slices.ContainsFunc(old.Snapshots, func(s zfs.Dataset) bool {
+		isUserSnapshot := record.IsMarked(s) && !record.IsHiddenName(manifest.ShortName(s))
+		return isUserSnapshot && partial.Index(manifest.GUID(s)) < 0
+	})
 }

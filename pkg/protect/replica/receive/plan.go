@@ -40,20 +40,44 @@ func hasChangedSince(e *manifest.Entry, guid string) bool {
 func canExtend(v manifest.Volume, e *manifest.Entry) bool {
 	base := commonBase(v, historyOf(e, v.UUID))
 	i := e.Index(base)
-	return i >= 0 && (e.ResumeToken() != "" || !isWritten(e.Dataset)) &&
-		!slices.ContainsFunc(e.Snapshots[i+1:], func(s zfs.Dataset) bool { return !canStay(v, e, base, s) })
+	if i < 0 {
+		return false
+	}
+	if hasOwnWrites := e.ResumeToken() == "" && isWritten(e.Dataset); hasOwnWrites {
+		return false
+	}
+	isObstacle := func(s zfs.Dataset) bool { return !canStay(v, e, base, s) }
+	return !slices.ContainsFunc(e.Snapshots[i+1:], isObstacle)
 }
 
 // canStay reports whether streams can follow a snapshot that is newer than the common base. ZFS accepts a stream
 // after empty snapshots, unless the stream is raw (recv_begin_check_existing_impl).
 func canStay(v manifest.Volume, e *manifest.Entry, base string, s zfs.Dataset) bool {
-	return record.IsForeignSnapshot(s) && !isWritten(s) && (v.Encryption != manifest.OwnKey || v.IsCurrentAt(base) && hasSameKey(v, e))
+	if !record.IsForeignSnapshot(s) || isWritten(s) {
+		return false
+	}
+	if isRaw := v.Encryption == manifest.OwnKey; !isRaw {
+		return true
+	}
+	needsNoStream := v.IsCurrentAt(base) && hasSameKey(v, e)
+	return needsNoStream
 }
 
 // mustRestart reports whether the volume needs a full stream, for which a dataset is of no use.
 func (r *Round) mustRestart(l listing, uuid string, e *manifest.Entry) bool {
+	if r.restarts[uuid] {
+		return true
+	}
 	old := l.volumes[uuid]
-	return r.restarts[uuid] || old != nil && (isDamaged(old) || r.hasSplitKey[uuid] || r.hasOtherBlocks[uuid]) && (e == old || e.Origin != nil)
+	if old == nil {
+		return false
+	}
+	isOldUnusable := isDamaged(old) || r.hasSplitKey[uuid] || r.hasOtherBlocks[uuid]
+	if !isOldUnusable {
+		return false
+	}
+	mayShareBlocks := e == old || e.Origin != nil
+	return mayShareBlocks
 }
 
 // historyOf returns the snapshots that a dataset will have as the volume with the given UUID.
@@ -76,7 +100,9 @@ func (r *Round) plan(ctx context.Context, l listing) error {
 	for _, entries := range []map[string]*manifest.Entry{l.volumes, l.partials} {
 		for _, e := range entries {
 			for _, s := range e.Snapshots {
-				names[manifest.GUID(s)], isUnreadable[s.Name] = s.Name, isDamaged(e) || e.IsVolume() && r.hasOtherBlocks[e.UUID()]
+				hasOtherBlocks := e.IsVolume() && r.hasOtherBlocks[e.UUID()]
+				names[manifest.GUID(s)] = s.Name
+				isUnreadable[s.Name] = isDamaged(e) || hasOtherBlocks
 			}
 		}
 	}
@@ -100,7 +126,9 @@ func (r *Round) planVolume(ctx context.Context, v manifest.Volume, l listing, na
 	}
 	if e == nil {
 		// A replacement that cannot fit would fill the pool, and stop the other volumes.
-		if l.volumes[v.UUID] != nil && names[v.Origin] == "" && (old == nil || commonBase(v, old.Snapshots) == "") {
+		hasOldCopy, hasOrigin := l.volumes[v.UUID] != nil, names[v.Origin] != ""
+		hasBase := old != nil && commonBase(v, old.Snapshots) != ""
+		if hasOldCopy && !hasOrigin && !hasBase {
 			needed := v.Snapshots[len(v.Snapshots)-1].DataBytes
 			if needed > r.availableBytes {
 				return fmt.Errorf("its full stream needs %s beside the old copy: free up space on the receiver", volume.Size(needed).Rounded())

@@ -48,7 +48,8 @@ func (c Copy) remove(ctx context.Context, l listing, fateOf func(*manifest.Entry
 }
 
 func (c Copy) removeOne(ctx context.Context, l listing, e *manifest.Entry, f fate, gone map[string]bool) (isDestroyed bool, err error) {
-	if keep := f == diverged || c.mustKeep(l, e); keep || hasClones(e, gone) {
+	keep := f == diverged || c.mustKeep(l, e)
+	if keep || hasClones(e, gone) {
 		return false, c.retire(ctx, e, keep)
 	}
 	return true, c.destroy(ctx, e)
@@ -66,9 +67,15 @@ func hasClones(e *manifest.Entry, gone map[string]bool) bool {
 
 // mustKeep reports whether a dataset can have data that exists nowhere else, or that another tool manages.
 func (c Copy) mustKeep(l listing, e *manifest.Entry) bool {
-	return c.HasDiverged && e.IsVolume() ||
-		slices.ContainsFunc(e.Snapshots, func(s zfs.Dataset) bool { return record.IsForeignSnapshot(s) || s.Bytes("userrefs") > 0 }) ||
-		slices.ContainsFunc(l.Tree, func(other *manifest.Entry) bool { return strings.HasPrefix(other.Name, e.Name+"/") })
+	if c.HasDiverged && e.IsVolume() {
+		return true
+	}
+	isUsedByOtherTool := func(s zfs.Dataset) bool { return record.IsForeignSnapshot(s) || s.Bytes("userrefs") > 0 }
+	if slices.ContainsFunc(e.Snapshots, isUsedByOtherTool) {
+		return true
+	}
+	isChild := func(other *manifest.Entry) bool { return strings.HasPrefix(other.Name, e.Name+"/") }
+	return slices.ContainsFunc(l.Tree, isChild)
 }
 
 func retiredProperties(e *manifest.Entry) map[string]string {

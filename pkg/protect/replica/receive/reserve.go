@@ -35,7 +35,9 @@ func postponeReservations(properties map[string]string, d zfs.Dataset) {
 		if properties[name] == "" {
 			continue
 		}
-		if properties[volume.PropPending+name], properties[name] = properties[name], present[name]; present[name] == "" {
+		properties[volume.PropPending+name] = properties[name]
+		properties[name] = present[name]
+		if present[name] == "" {
 			delete(properties, name)
 		}
 	}

@@ -122,7 +122,8 @@ func (r *Round) eachIntact(ctx context.Context, change func(manifest.Volume) (ch
 	var hasChanged atomic.Bool
 	err := forEach(r.intact(), func(v manifest.Volume) error {
 		changed, err := change(v)
-		if r.fail(v, err); changed {
+		r.fail(v, err)
+		if changed {
 			hasChanged.Store(true)
 		}
 		return ctx.Err()

@@ -43,12 +43,14 @@ func (r *Round) Receive(ctx context.Context, header manifest.Stream, data io.Rea
 }
 
 func (r *Round) receive(ctx context.Context, s stream, data io.Reader) error {
-	switch err := r.WithRoom(ctx, s.bytes, func(ctx context.Context) error { return r.ZFS.Receive(ctx, s.ReceiveSpec, data) }); {
+	err := r.WithRoom(ctx, s.bytes, func(ctx context.Context) error { return r.ZFS.Receive(ctx, s.ReceiveSpec, data) })
+	isInterrupted := errors.Is(err, zfs.ErrBadStream) || ctx.Err() != nil
+	switch {
 	case fault.Kind(err) == fault.Exhausted:
 		return explainRoom(err)
 	case errors.Is(err, zfs.ErrNoSpace):
 		return fault.New(fault.Exhausted, "%s on the receiver is full: free up space there: %w", r.Parent, err)
-	case err != nil && s.isResumed && !errors.Is(err, zfs.ErrBadStream) && ctx.Err() == nil:
+	case err != nil && s.isResumed && !isInterrupted:
 		return errors.Join(err, r.ZFS.AbortReceive(ctx, s.dataset())) // the next round would fail in the same way
 	default:
 		return err

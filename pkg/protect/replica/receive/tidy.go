@@ -48,7 +48,9 @@ func (r *Round) abortStale(ctx context.Context, l listing) (changed bool, err er
 			if e.ResumeToken() == "" {
 				continue
 			}
-			if from, to, damage := r.ZFS.ResumePoint(ctx, e.ResumeToken()); damage != nil || !canResume(r.wanted[uuid], e, from, to) || r.mustRestart(l, uuid, e) {
+			from, to, damage := r.ZFS.ResumePoint(ctx, e.ResumeToken())
+			isResumable := damage == nil && canResume(r.wanted[uuid], e, from, to)
+			if !isResumable || r.mustRestart(l, uuid, e) {
 				r.noteCleanup(e, r.ZFS.AbortReceive(ctx, e.Name))
 				changed = true
 			}
@@ -58,7 +60,13 @@ func (r *Round) abortStale(ctx context.Context, l listing) (changed bool, err er
 }
 
 func canResume(v manifest.Volume, e *manifest.Entry, from, to string) bool {
-	return v.Index(to) >= 0 && (from == "" || from == v.Origin || v.Index(from) >= 0) && (e.Newest() == "" || canExtend(v, e))
+	senderHasEnd := v.Index(to) >= 0
+	senderHasBase := from == "" || from == v.Origin || v.Index(from) >= 0
+	if !senderHasEnd || !senderHasBase {
+		return false
+	}
+	isFirstStream := e.Newest() == ""
+	return isFirstStream || canExtend(v, e)
 }
 
 // shortenPartials rolls a partial dataset back if its newest snapshots were deleted. It would otherwise have to
@@ -83,7 +91,8 @@ func (r *Round) removeUnwanted(ctx context.Context, l listing) (bool, error) {
 	var missingBytes int64
 	isNameNeeded := map[string]bool{}
 	for _, v := range r.Manifest.Volumes {
-		if isNameNeeded[v.Name] = true; l.volumes[v.UUID] == nil {
+		isNameNeeded[v.Name] = true
+		if l.volumes[v.UUID] == nil {
 			missingBytes += max(v.Snapshots[len(v.Snapshots)-1].DataBytes, 1)
 		}
 	}
@@ -93,7 +102,10 @@ func (r *Round) removeUnwanted(ctx context.Context, l listing) (bool, error) {
 		switch {
 		case l.partials[uuid] == e:
 			return r.fateOfPartial(l, uuid)
-		case !r.isAbsent(e) || canWait && !isNameNeeded[e.Path]:
+		case !r.isAbsent(e):
+			return unchanged
+		case canWait && !isNameNeeded[e.Path]:
+			return unchanged
 		case r.isDeleted(e):
 			return destroyed
 		case r.HasDiverged || isNameNeeded[e.Path]:
@@ -105,11 +117,20 @@ func (r *Round) removeUnwanted(ctx context.Context, l listing) (bool, error) {
 
 func (r *Round) fateOfPartial(l listing, uuid string) fate {
 	e := l.partials[uuid]
-	switch v, isWanted := r.wanted[uuid]; {
-	case e.ResumeToken() != "" || r.isSkipped(uuid, "") || canExtend(v, e) && !r.mustRestart(l, uuid, e):
+	v, isWanted := r.wanted[uuid]
+	if isInterrupted := e.ResumeToken() != ""; isInterrupted {
 		return unchanged
-	case !isWanted && !r.Manifest.HasDestroyed(uuid) && (l.volumes[uuid] == nil || e.Has(volume.PropReplaces)):
-		return diverged // it has the volume's only or newest data
+	}
+	if r.isSkipped(uuid, "") {
+		return unchanged
+	}
+	if canBeCompleted := canExtend(v, e) && !r.mustRestart(l, uuid, e); canBeCompleted {
+		return unchanged
+	}
+	senderHasLostIt := !isWanted && !r.Manifest.HasDestroyed(uuid)
+	isOnlyCopy, isNewestCopy := l.volumes[uuid] == nil, e.Has(volume.PropReplaces)
+	if senderHasLostIt && (isOnlyCopy || isNewestCopy) {
+		return diverged
 	}
 	return destroyed
 }
@@ -147,11 +168,19 @@ func (c Copy) rename(ctx context.Context, v manifest.Volume, e *manifest.Entry) 
 func (r *Round) rewind(ctx context.Context, l listing) (bool, error) {
 	return r.eachIntact(ctx, func(v manifest.Volume) (bool, error) {
 		e := l.volumes[v.UUID]
-		if e == nil || canExtend(v, e) || l.partials[v.UUID] != nil || r.mustRestart(l, v.UUID, e) {
+		if e == nil || canExtend(v, e) {
+			return false, nil
+		}
+		if willBeReplaced := l.partials[v.UUID] != nil || r.mustRestart(l, v.UUID, e); willBeReplaced {
 			return false, nil
 		}
 		base := e.Index(commonBase(v, e.Snapshots))
-		if base < 0 || slices.ContainsFunc(e.Snapshots[base+1:], isWritten) || r.HasDiverged && isWritten(e.Dataset) {
+		if base < 0 {
+			return false, nil
+		}
+		hasNewerData := slices.ContainsFunc(e.Snapshots[base+1:], isWritten)
+		hasDivergedWrites := r.HasDiverged && isWritten(e.Dataset)
+		if hasNewerData || hasDivergedWrites {
 			return false, nil
 		}
 		var obstacles []zfs.Dataset
@@ -160,7 +189,9 @@ func (r *Round) rewind(ctx context.Context, l listing) (bool, error) {
 			switch {
 			case canStay(v, e, manifest.GUID(e.Snapshots[base]), s):
 				newest = s
-			case r.HasDiverged && !record.IsAutomatic(s.Name), isPinned(s) && !record.IsForeignSnapshot(s):
+			case r.HasDiverged && !record.IsAutomatic(s.Name): // a user may have taken it on this host
+				return false, nil
+			case isPinned(s) && !record.IsForeignSnapshot(s):
 				return false, nil
 			case isPinned(s):
 				return false, fmt.Errorf("ZFS cannot receive an encrypted stream after %s, which has a hold or a clone: release that snapshot", s.Name)

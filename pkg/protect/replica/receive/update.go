@@ -32,8 +32,9 @@ func difference(d zfs.Dataset, wanted map[string]string) (set []zfs.Setting, cle
 			set = append(set, zfs.Setting{Name: name, Value: wanted[name]})
 		}
 	}
+	isFilesystemVolume := wanted[volume.PropUUID] != "" && d.Type() == zfs.Filesystem && !d.Snapshot()
 	for _, name := range sharing {
-		if value, _ := d.Own(name); value != "off" && wanted[volume.PropUUID] != "" && d.Type() == zfs.Filesystem && !d.Snapshot() {
+		if value, _ := d.Own(name); isFilesystemVolume && value != "off" {
 			set = append(set, zfs.Setting{Name: name, Value: "off"})
 		}
 	}
@@ -143,7 +144,9 @@ func (c Copy) raiseQuotas(ctx context.Context, v manifest.Volume, e *manifest.En
 	set, _ := difference(e.Dataset, v.Properties)
 	set = slices.DeleteFunc(set, func(s zfs.Setting) bool {
 		bytes := v.Dataset(c.Parent).Bytes(s.Name)
-		return !strings.HasSuffix(s.Name, "quota") || e.Bytes(s.Name) == 0 || bytes > 0 && bytes < max(e.Bytes(s.Name), e.Bytes("referenced"))
+		hasQuota := strings.HasSuffix(s.Name, "quota") && e.Bytes(s.Name) != 0
+		isLower := bytes > 0 && bytes < max(e.Bytes(s.Name), e.Bytes("referenced"))
+		return !hasQuota || isLower
 	})
 	return c.setAll(ctx, e.Name, set)
 }
@@ -182,7 +185,8 @@ func staleSnapshots(v manifest.Volume, e *manifest.Entry) []zfs.Dataset {
 	}
 	return slices.DeleteFunc(slices.Clone(e.Snapshots[:e.Index(base)]), func(d zfs.Dataset) bool {
 		i := v.Index(manifest.GUID(d))
-		return record.IsForeignSnapshot(d) || i >= 0 && v.Snapshots[i].IsKept()
+		senderKeepsIt := i >= 0 && v.Snapshots[i].IsKept()
+		return record.IsForeignSnapshot(d) || senderKeepsIt
 	})
 }
 
@@ -205,10 +209,14 @@ func (r *Round) updateSnapshots(ctx context.Context, v manifest.Volume, e *manif
 		}
 		isSet, err := r.setProperties(ctx, d, wanted.Properties)
 		name := e.Name + "@" + wanted.Name
-		if changed = changed || isSet || name != d.Name; err == nil && name != d.Name {
+		needsRename := name != d.Name
+		changed = changed || isSet || needsRename
+		if err == nil && needsRename {
 			err = r.ZFS.Rename(ctx, d.Name, name)
 		}
-		if deferred, _ := d.Value("defer_destroy"); err == nil && wanted.IsDeferred && deferred != "on" && len(d.Clones()) > 0 {
+		deferred, _ := d.Value("defer_destroy")
+		mustEndWithClones := wanted.IsDeferred && deferred != "on" && len(d.Clones()) > 0
+		if err == nil && mustEndWithClones {
 			err = r.ZFS.DestroyDeferred(ctx, name)
 		}
 		if err != nil {
@@ -220,5 +228,6 @@ func (r *Round) updateSnapshots(ctx context.Context, v manifest.Volume, e *manif
 
 // hasOwnName reports whether the controller finds a snapshot by its name.
 func hasOwnName(s manifest.Snapshot) bool {
-	return s.IsRequired || s.IsScheduled || record.IsHiddenName(s.Name) && !s.IsRound()
+	isControllerSnapshot := record.IsHiddenName(s.Name) && !s.IsRound()
+	return s.IsRequired || s.IsScheduled || isControllerSnapshot
 }

@@ -38,16 +38,23 @@ func (r *Round) isAbsent(e *manifest.Entry) bool {
 
 // isDeleted reports whether an absent volume may be destroyed.
 func (r *Round) isDeleted(e *manifest.Entry) bool {
+	if r.Manifest.HasDestroyed(e.UUID()) {
+		return true
+	}
+	if absenceOf(e) != unexplained {
+		return false
+	}
 	trash := record.ReadTrashMark(e.Dataset)
-	hasExpired := absenceOf(e) == unexplained && trash != nil && !trash.Until.IsZero() && time.Now().After(trash.Until)
-	return hasExpired || r.Manifest.HasDestroyed(e.UUID())
+	hasExpiry := trash != nil && !trash.Until.IsZero()
+	return hasExpiry && time.Now().After(trash.Until)
 }
 
 // markVanished marks the absent volumes that must stay.
 func (r *Round) markVanished(ctx context.Context, l listing) (changed bool, err error) {
 	for _, e := range l.Tree {
+		mustStay := !r.HasDiverged && r.isAbsent(e) && !r.isDeleted(e)
 		switch {
-		case r.HasDiverged || !r.isAbsent(e) || r.isDeleted(e) || absenceOf(e) == lost:
+		case !mustStay || absenceOf(e) == lost:
 		case r.Manifest.Notes == nil || absenceOf(e) == unexplained:
 			moved, err := r.moveToTrash(ctx, e)
 			r.noteCleanup(e, err)
@@ -86,7 +93,8 @@ func (c Copy) moveToTrash(ctx context.Context, e *manifest.Entry) (changed bool,
 func (c Copy) findVanished(ctx context.Context, name string) (listing, *manifest.Entry, error) {
 	l, err := c.list(ctx)
 	e := l.Find(name)
-	if err == nil && (e == nil || !e.IsVolume() || absenceOf(e) == "") {
+	isFound := e != nil && e.IsVolume() && absenceOf(e) != ""
+	if err == nil && !isFound {
 		err = fault.New(fault.NotFound, "the standby has no vanished volume %q: use a name from `tarn pool status`", volume.Printable(name))
 	}
 	return l, e, err

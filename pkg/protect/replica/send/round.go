@@ -125,7 +125,8 @@ func (s Sender) Round(ctx context.Context, to Receiver, parent zfs.Dataset, pref
 	// The receiver would resume an unreadable snapshot in each round, even after its damaged file was deleted.
 	isUnreadable := map[string]bool{}
 	for _, j := range jobs {
-		if isUnreadable[j.unreadable] = true; j.err != nil {
+		isUnreadable[j.unreadable] = true
+		if j.err != nil {
 			result.Problems = append(result.Problems, j.volume.Problem(j.err))
 		}
 		if j.hasRestarted {
@@ -143,7 +144,9 @@ func (s Sender) Round(ctx context.Context, to Receiver, parent zfs.Dataset, pref
 	}
 	return result, r.destroy(ctx, slices.DeleteFunc(kept, func(d zfs.Dataset) bool {
 		of, _ := manifest.Split(d)
-		return current[of] == "" && !isUnreadable[manifest.GUID(d)] || current[of] == manifest.GUID(d) && d.Snapshot()
+		mayBeResumed := current[of] == "" && !isUnreadable[manifest.GUID(d)]
+		isNextBase := current[of] == manifest.GUID(d) && d.Snapshot()
+		return mayBeResumed || isNextBase
 	}))
 }
 

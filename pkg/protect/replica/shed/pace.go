@@ -26,7 +26,9 @@ func (p Pace) IsDue(now room.Pressure) bool {
 		pause = criticalPause
 	}
 	hasShrunk := now.FreeBytes < p.last.FreeBytes*3/4
-	hasNewLevel := now.IsCritical() && !p.last.IsCritical() || now.EarlyBytes > 0 && p.last.EarlyBytes == 0
+	hasBecomeCritical := now.IsCritical() && !p.last.IsCritical()
+	hasBecomeEarly := now.EarlyBytes > 0 && p.last.EarlyBytes == 0
+	hasNewLevel := hasBecomeCritical || hasBecomeEarly
 	return time.Since(p.listed) >= pause || hasShrunk || hasNewLevel
 }
 

@@ -39,10 +39,12 @@ func Choose(tree manifest.Tree, pressure room.Pressure, expectsRound bool) (chos
 	isThick := func(e *manifest.Entry) bool { return e.Bytes("refreservation") > 0 }
 	isTombstone := func(e *manifest.Entry) bool { return strings.HasPrefix(e.Path, ".") }
 	hasThin := slices.ContainsFunc(tree.Volumes(), func(e *manifest.Entry) bool { return !isThick(e) && !isTombstone(e) })
+	thickMayGo := hasThin && pressure.IsCritical()
 	var candidates manifest.Tree
 	var heldBytes int64
 	for _, e := range tree.Volumes() {
-		if mayGo := !isThick(e) || hasThin && pressure.IsCritical(); mayGo && e.RoundBytes() >= minHeldBytes {
+		mayGo := !isThick(e) || thickMayGo
+		if mayGo && e.RoundBytes() >= minHeldBytes {
 			candidates, heldBytes = append(candidates, e), heldBytes+e.RoundBytes()
 		}
 	}
