@@ -13,13 +13,18 @@ func (c *cluster) survivesDeadNode(ctx context.Context) error {
 	return c.acts(ctx,
 		act{"pods write records on the second node", c.startWriters},
 		act{"that node dies", c.freezeLateNode},
-		c.sectionOf(operationsPage, "Revoke a node's access", "tarn volumes\n", "", "tarn unpublish tank/pvc-1 worker-1\n", "", "worker-1", lateNode),
+		act{"it is marked as out of service", c.taintLateNode},
 		act{"the pods continue on the storage host", func(ctx context.Context) (string, error) { return c.awaitRecords(ctx, nodeName, "written") }},
 		act{"the dead node returns and cannot write", c.thawLateNode},
 		act{"its kubelet removes the mounts and the session", c.resumeKubelet},
 		act{"every acknowledged record is there", c.hasRecords},
 		act{"the writers are deleted", c.deleteWriters},
 	)
+}
+
+// taintLateNode takes the step of "A node is lost" in docs/troubleshooting.md.
+func (c *cluster) taintLateNode(ctx context.Context) (string, error) {
+	return c.kubectl(ctx, "taint", "node", lateNode, "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute")
 }
 
 func (c *cluster) freezeLateNode(ctx context.Context) (string, error) {

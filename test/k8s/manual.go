@@ -31,7 +31,6 @@ const (
 	migrationPage    = "docs/replication.md"
 	movePage         = "docs/move-a-pool.md"
 	nvmePage         = "docs/nvme.md"
-	operationsPage   = "docs/operations.md"
 	routerPage       = "docs/many-hosts.md"
 	sharedPage       = "docs/shared-certificates.md"
 	snapshotsPage    = "docs/snapshots.md"

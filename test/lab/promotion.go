@@ -2,7 +2,10 @@
 
 package lab
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // WantStamp expects that a volume starts with the text of a Stamp.
 func (c *ReplicaCluster) WantStamp(v UsedVolume, want string) {
@@ -24,7 +27,8 @@ func (c *ReplicaCluster) Promotion() {
 	for _, v := range c.Volumes {
 		c.Node.Sh(Stamp(v, "copied"))
 	}
-	c.Restart(c.First, strings.Replace(strings.Join(c.SharedPageLines("replication", 2), "\n"), "5m", "1h", 1))
+	example := c.SharedPageLines("replication", 1)
+	c.Restart(c.First, strings.Join(example[slices.Index(example, "replication:"):], "\n"))
 	WaitReady(c.T, c.First, "")
 	c.Follow(c.First, "keep-a-standby", 1)
 	c.Follow(c.Second, "keep-a-standby", 2)
@@ -86,5 +90,5 @@ func (c *ReplicaCluster) WayBack() {
 		c.fsck(v)
 	}
 	c.Node.Sh("! dmsetup table | grep multipath >&2")
-	c.Follow(c.First, "migrate", 2)
+	c.Follow(c.First, "migrate", 1)
 }
