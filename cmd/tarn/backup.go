@@ -19,7 +19,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/input"
 	"github.com/tarn-csi/tarn/pkg/cli/client"
-	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
 	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
@@ -40,9 +39,7 @@ type backupSession struct {
 	command *cobra.Command
 	out     *printer
 	scope   backup.Scope
-	service client.Backups
-	// fleet is nil if the command uses service.
-	fleet *dispatch.Fleet
+	hosts   *client.Hosts
 }
 
 // bindBackup adds the common flags, and makes the command call run.
@@ -67,19 +64,18 @@ func bindBackup(c *cobra.Command, run func(*backupSession) error, formats ...str
 		if err != nil {
 			return err
 		}
-		if s.service.Config, err = loadConfig(c, flags); err != nil {
+		cfg, err := loadConfig(c, flags)
+		if err != nil {
 			return err
 		}
 		s.scope.Names, s.scope.Installation = args, input.Word(s.scope.Installation)
-		if s.scope.AskingCluster, err = ownCluster(c.Context(), s.service.Config); err != nil {
+		if s.scope.AskingCluster, err = ownCluster(c.Context(), cfg); err != nil {
 			return err
 		}
-		if s.service.Config.Mode == config.Router || slices.ContainsFunc([]string{"host", "detach", "cancel", "replace", "undo"}, c.Flags().Changed) {
-			if s.fleet, err = openFleet(c, s.service.Config); err != nil {
-				return err
-			}
-		}
-		return run(s)
+		return withHosts(c, cfg, func(hosts *client.Hosts) error {
+			s.hosts = hosts
+			return run(s)
+		})
 	}
 	return c
 }
@@ -95,31 +91,14 @@ func ownCluster(ctx context.Context, c config.Config) (string, error) {
 
 func (s *backupSession) hasSelection() bool { return len(s.scope.Names) > 0 || s.scope.Namespace != "" }
 
-// backupCall pairs the call to this host's service with the one to a fleet.
-type backupCall[Request any] struct {
-	onHost  api.BackupCall[Request]
-	onFleet func(dispatch.Backups, context.Context, Request, backup.Progress) (backup.Result, error)
-}
-
-var (
-	initCall   = backupCall[backup.InitRequest]{api.InitBackups, dispatch.Backups.Init}
-	runCall    = backupCall[backup.Scope]{api.RunBackups, dispatch.Backups.BackUp}
-	listCall   = backupCall[backup.Scope]{api.ListBackups, dispatch.Backups.List}
-	verifyCall = backupCall[backup.VerifyRequest]{api.VerifyBackups, dispatch.Backups.Verify}
-	forgetCall = backupCall[backup.ForgetRequest]{api.ForgetBackups, dispatch.Backups.Forget}
-)
-
-func callBackups[Request any](s *backupSession, call backupCall[Request], request Request) (backup.Result, error) {
+func callBackups[Request any](s *backupSession, call api.BackupCall[Request], request Request) (backup.Result, error) {
 	line := progressLine{os.Stderr}
 	defer line.replace("")
-	if s.fleet != nil {
-		return call.onFleet(dispatch.Backups{Fleet: s.fleet}, s.command.Context(), request, line.show)
-	}
-	return client.CallBackups(s.command.Context(), &s.service, call.onHost, request, line.show)
+	return client.Call(s.command.Context(), s.hosts, call, request, line.show)
 }
 
 // runBackups makes a call, prints its result, and returns an error for its failures.
-func runBackups[Request any](s *backupSession, call backupCall[Request], request Request, text func(io.Writer, backup.Result) error) error {
+func runBackups[Request any](s *backupSession, call api.BackupCall[Request], request Request, text func(io.Writer, backup.Result) error) error {
 	r, err := callBackups(s, call, request)
 	if err != nil {
 		return err
@@ -220,18 +199,18 @@ func formOfBackup(b catalog.Backup) string {
 }
 
 func backupRunCommand() *cobra.Command {
-	return bindBackup(&cobra.Command{Use: "run [VOLUME...]"}, func(s *backupSession) error { return runBackups(s, runCall, s.scope, s.printTable) }, formatWide)
+	return bindBackup(&cobra.Command{Use: "run [VOLUME...]"}, func(s *backupSession) error { return runBackups(s, api.RunBackups, s.scope, s.printTable) }, formatWide)
 }
 
 func backupListCommand() *cobra.Command {
-	return bindBackup(&cobra.Command{Use: "list [VOLUME...]"}, func(s *backupSession) error { return runBackups(s, listCall, s.scope, s.printTable) }, formatWide)
+	return bindBackup(&cobra.Command{Use: "list [VOLUME...]"}, func(s *backupSession) error { return runBackups(s, api.ListBackups, s.scope, s.printTable) }, formatWide)
 }
 
 func backupVerifyCommand() *cobra.Command {
 	c := &cobra.Command{Use: "verify [VOLUME...]"}
 	subset := c.Flags().String("subset", "", help.Flag("subset"))
 	return bindBackup(c, func(s *backupSession) error {
-		return runBackups(s, verifyCall, backup.VerifyRequest{Scope: s.scope, Subset: *subset}, printBackups)
+		return runBackups(s, api.VerifyBackups, backup.VerifyRequest{Scope: s.scope, Subset: *subset}, printBackups)
 	})
 }
 
@@ -250,7 +229,7 @@ func backupForgetCommand() *cobra.Command {
 		if req.Before, _, err = catalog.ParseTime(*before, time.Now()); err != nil {
 			return err
 		}
-		plan, err := callBackups(s, forgetCall, req)
+		plan, err := callBackups(s, api.ForgetBackups, req)
 		if err != nil {
 			return err
 		}
@@ -267,7 +246,7 @@ func backupForgetCommand() *cobra.Command {
 			req.Confirmed = append(req.Confirmed, b.ID)
 		}
 		req.Apply = true
-		return runBackups(s, forgetCall, req, func(w io.Writer, r backup.Result) error {
+		return runBackups(s, api.ForgetBackups, req, func(w io.Writer, r backup.Result) error {
 			_, err := fmt.Fprintln(w, "removed backups:", len(r.Backups))
 			return err
 		})

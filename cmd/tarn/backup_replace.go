@@ -87,7 +87,7 @@ func (d *replaceDialog) checkFlags(s *backupSession) error {
 
 func (d *replaceDialog) run(s *backupSession, req backup.RestoreRequest, cancels bool) error {
 	ctx, line := s.command.Context(), progressLine{os.Stderr}
-	r, err := s.fleet.SelectReplacement(ctx, replace.Request{
+	r, err := s.hosts.Fleet.SelectReplacement(ctx, replace.Request{
 		Scope: req.Scope, Undo: d.undoes, From: input.Word(d.from), At: req.At, TypedAt: req.TypedAt, KMS: req.KMS, Incomplete: req.Incomplete, Plaintext: req.Plaintext,
 		SkipsLacking: len(req.Names) == 0 || d.skipsLacking, Skipped: d.skipped,
 	})

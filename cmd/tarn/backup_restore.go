@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"io"
 	"slices"
@@ -14,7 +13,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
 )
@@ -76,7 +74,8 @@ func backupRestoreCommand() *cobra.Command {
 		if *detach {
 			key = restoreKey(c)
 		}
-		return runBackups(s, restoreCall(key, req.Salvages), req, func(w io.Writer, r backup.Result) error {
+		_, restore := api.CallsFor(req)
+		return runBackups(s, restore, api.RestoreRequest{RestoreRequest: req, Key: key}, func(w io.Writer, r backup.Result) error {
 			if req.DryRun || req.To != "" {
 				return printBackups(w, r)
 			}
@@ -84,7 +83,7 @@ func backupRestoreCommand() *cobra.Command {
 			for _, b := range r.Backups {
 				volumes = append(volumes, *b.Restored)
 			}
-			return errors.Join(printBackups(c.ErrOrStderr(), r), printBoundVolumes(c, w, s.service.Config.DriverName, classes, *pvOnly, volumes...))
+			return errors.Join(printBackups(c.ErrOrStderr(), r), printBoundVolumes(c, w, s.hosts.Config.DriverName, classes, *pvOnly, volumes...))
 		})
 	})
 }
@@ -99,18 +98,8 @@ func restoreKey(c *cobra.Command) string {
 	return commandLine(c, names, ignored...)
 }
 
-func restoreCall(key string, salvages bool) backupCall[backup.RestoreRequest] {
-	onHost := api.RestoreBackups
-	if salvages {
-		onHost = api.SalvageBackups
-	}
-	return backupCall[backup.RestoreRequest]{onHost, func(b dispatch.Backups, ctx context.Context, r backup.RestoreRequest, progress backup.Progress) (backup.Result, error) {
-		return b.Restore(ctx, hostapi.RestoreRequest{RestoreRequest: r, Key: key}, progress)
-	}}
-}
-
 func cancelRestore(s *backupSession) error {
-	if err := (dispatch.Backups{Fleet: s.fleet}).CancelRestore(s.command.Context(), restoreKey(s.command)); err != nil {
+	if err := (dispatch.Backups{Fleet: s.hosts.Fleet}).CancelRestore(s.command.Context(), restoreKey(s.command)); err != nil {
 		return err
 	}
 	s.command.PrintErrln("canceled the restore; volumes that were already complete remain")

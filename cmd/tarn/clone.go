@@ -4,7 +4,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/cli/help"
-	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 )
@@ -22,7 +21,7 @@ func cloneCommand() *cobra.Command {
 			return err
 		}
 		req.Volume, req.Snapshot = args[0], args[1]
-		cloned, err := clone(c, cfg, req)
+		cloned, err := callHosts(c, cfg, api.Clone, req, nil)
 		if err != nil {
 			return err
 		}
@@ -34,19 +33,4 @@ func cloneCommand() *cobra.Command {
 		return printBoundVolumes(c, c.OutOrStdout(), cfg.DriverName, classes, *pvOnly, cloned.Volume)
 	}
 	return c
-}
-
-func clone(c *cobra.Command, cfg config.Config, req provision.CloneRequest) (none provision.Cloned, _ error) {
-	if cfg.Mode == config.Router {
-		fleet, err := openFleet(c, cfg)
-		if err != nil {
-			return none, err
-		}
-		return fleet.Clone(c.Context(), req)
-	}
-	socket, err := api.Socket(cfg)
-	if err != nil {
-		return none, err
-	}
-	return api.CloneScheduled.Call(c.Context(), socket, req, nil)
 }

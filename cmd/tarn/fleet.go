@@ -2,22 +2,19 @@ package main
 
 import (
 	"cmp"
-	"context"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/shell"
 	"github.com/tarn-csi/tarn/pkg/cli/client"
 	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
 	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/controller/orphan"
-	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
 // olderCommand is the annotation of a command that older hosts lack. Its value is the closest command that they have.
@@ -46,6 +43,46 @@ func loadFleet(c *cobra.Command, flags *config.Flags) (*dispatch.Fleet, error) {
 	return openFleet(c, cfg)
 }
 
+// fleetFlags lists the flags whose work package dispatch does, so that even a storage host needs a fleet for them.
+var fleetFlags = []string{"host", "detach", "cancel", "replace", "undo"}
+
+// openHosts returns the destination of the command's calls. On a storage host, it avoids the fleet where it can,
+// because a fleet needs a running daemon of version 0.5.0 or later.
+func openHosts(c *cobra.Command, cfg config.Config) (hosts *client.Hosts, err error) {
+	hosts = &client.Hosts{Config: cfg}
+	if cfg.Mode == config.Router || slices.ContainsFunc(fleetFlags, c.Flags().Changed) {
+		hosts.Fleet, err = openFleet(c, cfg)
+	}
+	return hosts, err
+}
+
+// withHosts opens the hosts for fn, and closes them afterwards.
+func withHosts(c *cobra.Command, cfg config.Config, fn func(*client.Hosts) error) error {
+	hosts, err := openHosts(c, cfg)
+	if err != nil {
+		return err
+	}
+	err = fn(hosts)
+	return errors.Join(err, hosts.Close())
+}
+
+// callHosts is like withHosts for a single call.
+func callHosts[Request, Report, Result any](c *cobra.Command, cfg config.Config, m admin.Method[Request, Report, Result], request Request, report func(Report)) (result Result, err error) {
+	err = withHosts(c, cfg, func(hosts *client.Hosts) error {
+		result, err = client.Call(c.Context(), hosts, m, request, report)
+		return err
+	})
+	return result, err
+}
+
+func openPoolReader(c *cobra.Command, cfg config.Config) (client.PoolReader, error) {
+	hosts, err := openHosts(c, cfg)
+	if err != nil {
+		return client.PoolReader{}, err
+	}
+	return hosts.PoolReader()
+}
+
 // commandLine returns the running command for a shell, with its own flags in alphabetical order.
 func commandLine(c *cobra.Command, args []string, omittedFlags ...string) string {
 	words := append(strings.Fields(c.CommandPath()), args...)
@@ -67,24 +104,4 @@ func commandLine(c *cobra.Command, args []string, omittedFlags ...string) string
 		}
 	})
 	return shell.Quote(words)
-}
-
-// poolReader lists what is in the pools of a host or a router.
-type poolReader struct {
-	findVolume  func(context.Context, string) (string, error)
-	snapshots   func(context.Context) ([]report.SnapshotEntry, error)
-	recoverable func(context.Context) ([]record.Recoverable, []orphan.Skipped, error)
-}
-
-// openPoolReader needs no daemon on a storage host.
-func openPoolReader(c *cobra.Command, cfg config.Config) (poolReader, error) {
-	if cfg.Mode == config.Router {
-		fleet, err := openFleet(c, cfg)
-		return poolReader{fleet.FindVolume, fleet.Snapshots, fleet.ListRecoverable}, err
-	}
-	volumes, err := client.OpenPassive(cfg, quiet.Logger())
-	if err != nil {
-		return poolReader{}, err
-	}
-	return poolReader{volumes.Pools().FindVolume, volumes.Snapshots().Inventory, volumes.Finder.ListRecoverable}, nil
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/fleet/link"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
@@ -107,7 +107,7 @@ func TestNoPathOfAHostCrossesTheLink(t *testing.T) {
 	conn, err := link.Dial(a.machine.CallAddress, s.Certificate(certs.RouterDir).Client(a.machine.Address))
 	rig.Must(t, err)
 	defer conn.Close()
-	_, err = hostapi.RestoreBackups.CallOver(t.Context(), link.Commands(conn), hostapi.RestoreRequest{RestoreRequest: backup.RestoreRequest{To: dir, Paths: []string{"file"}}}, nil)
+	_, err = api.RestoreBackups.CallOver(t.Context(), link.Commands(conn), api.RestoreRequest{RestoreRequest: backup.RestoreRequest{To: dir, Paths: []string{"file"}}}, nil)
 	rig.WantKind(t, err, fault.Invalid, "--to")
 	if _, err := os.Stat(dir); err == nil {
 		t.Error("the host has created", dir)

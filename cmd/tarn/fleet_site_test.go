@@ -13,10 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/diagnose/bugreport"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
@@ -84,8 +83,7 @@ func (s routerSite) addRouting(routed, pool string, r repository, installation s
 		r.ZFS, cfg.Targets = h.repository.own, []*target.Target{{Name: "offsite", Repository: h.repository, Installation: installation}}
 	}
 	h.backups = backup.New(cfg)
-	var commands admin.Server
-	hostapi.Host{
+	commands := api.Host{
 		Volumes: h.Service, Backups: h.backups, Restores: h.restores,
 		MayReadSecrets: func(context.Context) bool { return !h.distrustsRouter.Load() },
 		Summarize: func([]string) status.Summary {
@@ -94,8 +92,8 @@ func (s routerSite) addRouting(routed, pool string, r repository, installation s
 		Report: func(context.Context) []bugreport.File {
 			return []bugreport.File{{Name: "../../../pools.txt", Content: make([]byte, 1<<20)}}
 		},
-	}.Handle(&commands)
-	h.machine.Calls.HandleCommands(s.t.Context(), &commands)
+	}.ForRouters()
+	h.machine.Calls.HandleCommands(s.t.Context(), commands)
 	h.machine.Start(directory.Online)
 	return h
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/fleet/router/hosts"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
@@ -47,13 +46,13 @@ func TestARouterTakesNoOtherHostsVolumeFromAnAnswer(t *testing.T) {
 	s := newRouterSite(t)
 	victim := record.Recoverable{Volume: volume.Volume{ID: s.add("a", repository{}, "").create("one", "web")}}
 	var lies admin.Server
-	alwaysAnswer(&lies, hostapi.GetInfo, hostapi.Info{Restores: []detached.State{{Key: "tarn backup restore b/two"}}})
-	alwaysAnswer(&lies, hostapi.ListNames, []hostapi.Names{{ID: "b/two"}})
-	alwaysAnswer(&lies, hostapi.ListTrash, []report.TrashEntry{{ID: victim.ID}})
-	alwaysAnswer(&lies, hostapi.ListRecoverable, []hostapi.Recoverables{{Volumes: []record.Recoverable{victim}}})
-	alwaysAnswer(&lies, hostapi.Clone, provision.Cloned{Volume: victim})
-	alwaysAnswer(&lies, hostapi.PlanRollback, rollback.Proposal{Plan: rollback.Plan{Volume: victim.ID}})
-	alwaysAnswer(&lies, hostapi.FollowRestore, backup.Result{Backups: []backup.Row{{Restored: &victim}}})
+	alwaysAnswer(&lies, api.GetInfo, api.Info{Restores: []detached.State{{Key: "tarn backup restore b/two"}}})
+	alwaysAnswer(&lies, api.ListNames, []api.Names{{ID: "b/two"}})
+	alwaysAnswer(&lies, api.ListPoolTrash, []report.TrashEntry{{ID: victim.ID}})
+	alwaysAnswer(&lies, api.ListRecoverable, []api.Recoverables{{Volumes: []record.Recoverable{victim}}})
+	alwaysAnswer(&lies, api.Clone, provision.Cloned{Volume: victim})
+	alwaysAnswer(&lies, api.PlanRollback, rollback.Proposal{Plan: rollback.Plan{Volume: victim.ID}})
+	alwaysAnswer(&lies, api.FollowRestore, backup.Result{Backups: []backup.Row{{Restored: &victim}}})
 	liar := s.NewHost("host-b", "b", "c")
 	liar.Calls.HandleCommands(t.Context(), &lies)
 	liar.Start(directory.Online)

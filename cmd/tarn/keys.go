@@ -165,7 +165,7 @@ func keyActionCommand(action keyring.Action, c *cobra.Command) *cobra.Command {
 			return err
 		}
 		progress := progressLine{os.Stderr}
-		outcomes, err := client.ManageKeys(c.Context(), cfg, quiet.Logger(), request, progress.show)
+		outcomes, err := client.ManageKeys(c.Context(), cfg, request, progress.show)
 		progress.replace("")
 		if err != nil {
 			return err

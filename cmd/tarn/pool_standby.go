@@ -9,10 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/base/terminal"
-	"github.com/tarn-csi/tarn/pkg/cli/client"
 	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -27,29 +25,17 @@ func poolStatusCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if cfg.Mode == config.Router {
-			fleet, err := openFleet(c, cfg)
-			if err != nil {
-				return err
-			}
-			list, err := fleet.Replicas(c.Context(), true)
-			return errors.Join(printList(out, list, err, "no pool has a second host", printCopies), err)
-		}
-		list, err := client.Replicas(c.Context(), cfg, true)
+		hosts, err := openHosts(c, cfg)
 		if err != nil {
 			return err
 		}
-		return printAs(out, list, printReplicas)
+		list, err := hosts.Replicas(c.Context())
+		if list == nil {
+			return err
+		}
+		return errors.Join(printList(out, list, err, "no pool has a second host", printCopies), err)
 	}
 	return c
-}
-
-func printReplicas(w io.Writer, list []report.Replica) error {
-	copies := make([]dispatch.Replica, len(list))
-	for i, r := range list {
-		copies[i].Replica = r
-	}
-	return printCopies(w, copies)
 }
 
 // printCopies writes the table of `tarn pool status`. Only that of a router has the column HOST.

@@ -46,7 +46,7 @@ func protectCommand() *cobra.Command {
 			return err
 		}
 		var list []report.Protection
-		err = protect(c, cfg, req, func(p report.Protection) {
+		_, err = callHosts(c, cfg, api.Protect, req, func(p report.Protection) {
 			if list = append(list, p); p.Warning != "" {
 				printWarnings(c, nameOfVolume(p.Owner, p.Volume)+": "+p.Warning)
 			}
@@ -57,21 +57,6 @@ func protectCommand() *cobra.Command {
 		return errors.Join(printAs(out, list, printProtections), err)
 	}
 	return c
-}
-
-func protect(c *cobra.Command, cfg config.Config, req provision.ProtectRequest, done func(report.Protection)) error {
-	if cfg.Mode == config.Router {
-		fleet, err := openFleet(c, cfg)
-		if err != nil {
-			return err
-		}
-		return fleet.Protect(c.Context(), req, done)
-	}
-	socket, err := api.Socket(cfg)
-	if err == nil {
-		_, err = api.Protect.Call(c.Context(), socket, req, done)
-	}
-	return err
 }
 
 // printProtections writes the table of `tarn protect`.

@@ -65,7 +65,7 @@ func sampleOutputs(t *testing.T) map[string]sampleOutput {
 		"tarn keys status":         of(printKeyStatus),
 		"tarn keys verify":         of(printOutcomeTable),
 		"tarn orphans":             of(printOrphans),
-		"tarn pool status":         of(printReplicas),
+		"tarn pool status":         of(printCopies),
 		"tarn protect":             of(printProtections),
 		"tarn machines list":       of(printMachines),
 		"tarn recover":             of(printRecovery),

@@ -10,12 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/cli/client"
 	"github.com/tarn-csi/tarn/pkg/cli/help"
-	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -34,11 +33,14 @@ func rollbackCommand() *cobra.Command {
 		}
 		d.driver, d.classes = cfg.DriverName, classes
 		target := rollback.Target{VolumeID: strings.TrimSpace(args[0]), Snapshot: strings.TrimSpace(args[1])}
-		if cfg.Mode == config.Router {
-			return d.runInRouter(cfg, target)
-		}
-		return client.WithRollback(c.Context(), cfg, quiet.Logger(), target, func(p rollback.Proposal, apply client.ApplyRollback) error {
-			return d.run(c.Context(), p, apply)
+		return withHosts(c, cfg, func(hosts *client.Hosts) error {
+			proposal, err := client.Call(c.Context(), hosts, api.PlanRollback, target, nil)
+			if err != nil {
+				return err
+			}
+			return d.run(c.Context(), proposal, func(ctx context.Context, r rollback.Request) (rollback.Plan, error) {
+				return client.Call(ctx, hosts, api.ApplyRollback, r, nil)
+			})
 		})
 	}
 	return c
@@ -62,20 +64,10 @@ type rollbackOutcome struct {
 	RestoreClaim string `json:"restoreClaim,omitempty"`
 }
 
-func (d rollbackDialog) runInRouter(cfg config.Config, target rollback.Target) error {
-	c := d.out.command
-	fleet, err := openFleet(c, cfg)
-	if err != nil {
-		return err
-	}
-	proposal, err := fleet.PlanRollback(c.Context(), target)
-	if err != nil {
-		return err
-	}
-	return d.run(c.Context(), proposal, fleet.ApplyRollback)
-}
+// applyRollback applies a confirmed request; see rollback.Reverter.Apply.
+type applyRollback func(context.Context, rollback.Request) (rollback.Plan, error)
 
-func (d rollbackDialog) run(ctx context.Context, p rollback.Proposal, apply client.ApplyRollback) error {
+func (d rollbackDialog) run(ctx context.Context, p rollback.Proposal, apply applyRollback) error {
 	outcome, err := d.decide(ctx, p, apply)
 	return errors.Join(err, printAs(d.out, outcome, func(w io.Writer, o rollbackOutcome) error {
 		if o.RolledBack {
@@ -86,7 +78,7 @@ func (d rollbackDialog) run(ctx context.Context, p rollback.Proposal, apply clie
 	}))
 }
 
-func (d rollbackDialog) decide(ctx context.Context, p rollback.Proposal, apply client.ApplyRollback) (outcome rollbackOutcome, err error) {
+func (d rollbackDialog) decide(ctx context.Context, p rollback.Proposal, apply applyRollback) (outcome rollbackOutcome, err error) {
 	outcome.Plan = p.Plan
 	stderr := d.out.command.ErrOrStderr()
 	if err := explainRollback(stderr, p.Plan, time.Now()); err != nil {

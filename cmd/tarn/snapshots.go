@@ -41,11 +41,11 @@ func snapshotsCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		all, unread := pools.snapshots(c.Context())
+		all, unread := pools.Snapshots(c.Context())
 		list, message := all, "no snapshots"
 		if len(args) > 0 {
 			name := strings.TrimSpace(args[0])
-			id, err := pools.findVolume(c.Context(), name)
+			id, err := pools.FindVolume(c.Context(), name)
 			if list = snapshotsOf(all, name, id); len(list) == 0 && err != nil {
 				return err
 			}

@@ -6,15 +6,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/terminal"
 	"github.com/tarn-csi/tarn/pkg/cli/client"
-	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
 	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -25,17 +25,15 @@ func trashCommand() *cobra.Command {
 	return c
 }
 
-// withTrash is like client.WithTrash, but also works in a router.
-func withTrash(c *cobra.Command, cfg config.Config, fn func(client.Trash, trash.Contents) error) error {
-	if cfg.Mode == config.Router {
-		fleet, err := openFleet(c, cfg)
+// withTrash is like withHosts, and also passes the deleted volumes.
+func withTrash(c *cobra.Command, cfg config.Config, fn func(*client.Hosts, trash.Contents) error) error {
+	return withHosts(c, cfg, func(hosts *client.Hosts) error {
+		list, err := client.Call(c.Context(), hosts, api.ListTrash, admin.None{}, nil)
 		if err != nil {
 			return err
 		}
-		bin := dispatch.Trash{Fleet: fleet}
-		return fn(bin, bin.List(c.Context()))
-	}
-	return client.WithTrash(c.Context(), cfg, quiet.Logger(), fn)
+		return fn(hosts, list)
+	})
 }
 
 func trashListCommand() *cobra.Command {
@@ -47,7 +45,7 @@ func trashListCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return withTrash(c, cfg, func(_ client.Trash, list trash.Contents) error {
+		return withTrash(c, cfg, func(_ *client.Hosts, list trash.Contents) error {
 			return errors.Join(printAs(out, list.Entries, printTrash), list.Err())
 		})
 	}
@@ -62,12 +60,12 @@ func trashRestoreCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return withTrash(c, cfg, func(bin client.Trash, list trash.Contents) error {
+		return withTrash(c, cfg, func(hosts *client.Hosts, list trash.Contents) error {
 			e, err := list.Find(args[0])
 			if err != nil {
 				return err
 			}
-			restored, err := bin.Restore(c.Context(), e)
+			restored, err := client.Call(c.Context(), hosts, api.RestoreTrashed, e, nil)
 			if err != nil {
 				return err
 			}
@@ -104,9 +102,9 @@ func trashEmptyCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return withTrash(c, cfg, func(bin client.Trash, list trash.Contents) error {
+		return withTrash(c, cfg, func(hosts *client.Hosts, list trash.Contents) error {
 			if len(args) == 0 {
-				return errors.Join(emptyTrash(c, bin, list.Entries, *yes), list.Err())
+				return errors.Join(emptyTrash(c, hosts, list.Entries, *yes), list.Err())
 			}
 			wanted := make([]report.TrashEntry, len(args))
 			for i, name := range args {
@@ -114,7 +112,7 @@ func trashEmptyCommand() *cobra.Command {
 					return err
 				}
 			}
-			return emptyTrash(c, bin, wanted, *yes)
+			return emptyTrash(c, hosts, wanted, *yes)
 		})
 	}
 	return c
@@ -122,7 +120,7 @@ func trashEmptyCommand() *cobra.Command {
 
 // emptyTrash asks for confirmation and destroys the listed volumes. A volume that enters the
 // trash while the prompt is waiting is not destroyed.
-func emptyTrash(c *cobra.Command, bin client.Trash, list []report.TrashEntry, confirmed bool) error {
+func emptyTrash(c *cobra.Command, hosts *client.Hosts, list []report.TrashEntry, confirmed bool) error {
 	if len(list) == 0 {
 		c.PrintErrln("nothing to remove")
 		return nil
@@ -140,7 +138,7 @@ func emptyTrash(c *cobra.Command, bin client.Trash, list []report.TrashEntry, co
 		if err := c.Context().Err(); err != nil {
 			return errors.Join(failures, err)
 		}
-		if err := bin.Discard(c.Context(), e); err != nil {
+		if _, err := client.Call(c.Context(), hosts, api.DiscardTrashed, e, nil); err != nil {
 			failures = errors.Join(failures, err)
 			continue
 		}

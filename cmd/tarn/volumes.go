@@ -68,7 +68,7 @@ func printPersistentVolumes(c *cobra.Command, cfg config.Config, classes kube.Cl
 	if err != nil {
 		return err
 	}
-	list, skipped, err := pools.recoverable(c.Context())
+	list, skipped, err := pools.Recoverable(c.Context())
 	objects, warnings := kube.PersistentVolumes(cfg.DriverName, list, classes)
 	for _, l := range skipped {
 		c.PrintErrf("left out: %s: %s\n", volume.Printable(l.Dataset), terminal.EscapeLine(l.Why))

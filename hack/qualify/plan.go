@@ -56,6 +56,7 @@ var pieces = []piece{
 		core("files and disks return from their backups, also after clones, rollbacks and the trash"),
 	backups("backup-content", 21, "Browse WritesDuringTheSnapshot MappedWrites LongPaths SmallHolesTakeNoSpace RebindOfADisk RebindWithAnInheritedKey ResticAlone RepeatedRestore Installations Upgrade UpgradeOfAnIdleDisk UpgradeRecordsChoices Password").
 		core("a backup equals its snapshot, and older or foreign data never wins"),
+	backups("backup-versions", 7, "CommandsOfOtherVersions CommandsWithoutADaemon"),
 	backups("backup-local", 12, "MappedWrites LocalBackupReadsAllFilesOnlyAfterAMappedWrite ReadCost").on("trixie"),
 	backups("backup-faults", 11, "KilledRestic KilledDaemon HungTarget FullTarget WrongPassword Damage AppendOnly PowerCuts").
 		core("an interrupted or damaged backup never counts"),

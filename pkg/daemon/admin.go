@@ -48,12 +48,12 @@ func serveCommands(ctx context.Context, path string, commands *admin.Server, log
 func (d *daemon) serveSummary(ctx context.Context) {
 	var commands admin.Server
 	summary := d.cfg.Summary()
-	api.GetSummary.Handle(&commands, func(context.Context, admin.None, func(admin.None)) (config.Summary, error) { return summary, nil })
-	api.GetState.Handle(&commands, func(context.Context, admin.None, func(admin.None)) (api.DaemonState, error) { return d.state() })
+	api.GetConfig.Answer(&commands, func(context.Context, admin.None) (config.Summary, error) { return summary, nil })
+	api.GetState.Answer(&commands, func(context.Context, admin.None) (api.DaemonState, error) { return d.state() })
 	d.handleProblems(&commands)
 	d.mon.handlePage(&commands)
 	if d.hosts != nil {
-		api.GetRoutes.Handle(&commands, func(context.Context, admin.None, func(admin.None)) (map[string]hosts.Route, error) {
+		api.GetRoutes.Answer(&commands, func(context.Context, admin.None) (map[string]hosts.Route, error) {
 			return d.hosts.Routes(), nil
 		})
 	}

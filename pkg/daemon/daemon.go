@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
-	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/hostroot"
 	"github.com/tarn-csi/tarn/pkg/base/limit"
 	"github.com/tarn-csi/tarn/pkg/base/logtail"
@@ -25,7 +24,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
 	"github.com/tarn-csi/tarn/pkg/diagnose/check"
 	"github.com/tarn-csi/tarn/pkg/fleet/router"
 	"github.com/tarn-csi/tarn/pkg/fleet/router/hosts"
@@ -84,7 +82,7 @@ type daemon struct {
 	source *source.Host
 	binder *rebind.Binder
 	// hostAPI is unset without pools.
-	hostAPI hostapi.Host
+	hostAPI api.Host
 	// servers answer CSI calls.
 	servers []*grpc.Server
 	// cluster is nil outside Kubernetes.
@@ -317,23 +315,14 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	d.serveRouters(ctx, forRouters)
 	d.startEvents(background)
 	if volumes != nil {
-		var commands admin.Server
-		d.hostAPI.Handle(&commands)
-		api.HandleKeys(&commands, volumes)
-		api.HandleBackups(&commands, d.backups)
-		api.HandleFind(&commands, volumes)
-		api.HandleUnpublish(&commands, volumes)
-		api.HandleSchedules(&commands, volumes)
-		api.HandleTrash(&commands, volumes)
-		api.HandleRollback(&commands, volumes)
-		api.HandleDrains(&commands, volumes, hosted)
-		api.HandleService(&commands, volumes)
+		commands := d.hostAPI.ForCommands()
+		api.HandleDrains(commands, volumes, hosted)
 		if replicas != nil {
-			api.HandleReplication(&commands, replicas, func(ctx context.Context, contents replica.Contents) api.Standby {
+			api.HandleReplication(commands, replicas, func(ctx context.Context, contents replica.Contents) api.Standby {
 				return d.cluster.compare(ctx, c.DriverName, contents)
 			})
 		}
-		d.work.Go(func() error { return serveAdmin(background, c, &commands, log) })
+		d.work.Go(func() error { return serveAdmin(background, c, commands, log) })
 	}
 	d.work.Go(func() error { d.serveSummary(background); return nil })
 	if httpListener != nil {

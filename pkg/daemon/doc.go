@@ -2,5 +2,6 @@
 // It contains no volume logic.
 //
 // Wiring belongs here: sockets, background loops and the order of startup and shutdown. Package api declares
-// the calls of commands, and package assemble builds the parts that the daemon and the commands share.
+// and answers the calls of commands and routers, and package assemble builds the parts that the daemon and the
+// commands share.
 package daemon

@@ -8,8 +8,8 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/grpctls"
 	"github.com/tarn-csi/tarn/pkg/controller/importing"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
 	"github.com/tarn-csi/tarn/pkg/diagnose/bugreport"
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/detached"
@@ -21,18 +21,18 @@ import (
 // reportTimeout limits a host's part of a router's bug report.
 const reportTimeout = time.Minute
 
-// startHostAPI builds the calls for the admin socket, whose callers are root on this host. replicas can be nil.
+// startHostAPI builds the handlers for commands and routers. replicas can be nil.
 func (d *daemon) startHostAPI(background context.Context, replicas *replica.Service) {
 	if d.volumes == nil {
 		return
 	}
 	restores := detached.New(background)
 	d.work.Go(func() error { restores.Wait(); return nil })
-	d.hostAPI = hostapi.Host{
+	d.hostAPI = api.Host{
 		Volumes: d.volumes, Backups: d.backups, Restores: restores, Report: d.report, TakeOver: d.takeOver,
-		Files:          &hostapi.Files{OpenSnapshot: d.openSnapshot},
+		Files:          &api.Files{OpenSnapshot: d.openSnapshot},
 		Summarize:      func([]string) status.Summary { return d.mon.sources.Summarize() },
-		MayReadSecrets: func(context.Context) bool { return true },
+		MayReadSecrets: d.isHolderCalling,
 	}
 	if replicas != nil {
 		d.hostAPI.Replicas = replicas

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/fleet/link"
 	"github.com/tarn-csi/tarn/pkg/fleet/router"
@@ -32,11 +31,9 @@ func (d *daemon) serveRouters(ctx context.Context, listener net.Listener) {
 	}
 	server := link.NewServer(d.tlsFiles.RouterServer(), d.log, d.callOptions()...)
 	csi.Register(server.Server, d.identity, &csi.Controller{Volumes: d.volumes, Source: d.source}, nil)
-	var commands admin.Server
-	forRouters := d.hostAPI
-	forRouters.Summarize, forRouters.MayReadSecrets = d.handleView(server).Summarize, d.isHolderCalling
-	forRouters.Handle(&commands)
-	server.HandleCommands(ctx, &commands)
+	host := d.hostAPI
+	host.Summarize = d.handleView(server).Summarize
+	server.HandleCommands(ctx, host.ForRouters())
 	if d.member.settings != nil {
 		d.memberHost().Handle(server)
 	}

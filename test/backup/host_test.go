@@ -5,6 +5,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -38,6 +39,8 @@ type host struct {
 	pool   realdaemon.Pool
 	daemon *realdaemon.Daemon
 	target *target
+	// router can be nil. Otherwise commands use its configuration, and not that of daemon.
+	router *realdaemon.Daemon
 	// unpublish holds the steps that release the published volumes.
 	unpublish []func()
 }
@@ -124,7 +127,7 @@ func (h *host) sh(tool string, args ...string) string {
 }
 
 func (h *host) try(command string) (string, error) {
-	return h.daemon.Command(h.deadline(), strings.Fields(command)...)
+	return cmp.Or(h.router, h.daemon).Command(h.deadline(), strings.Fields(command)...)
 }
 
 func (h *host) tarn(command string) string {

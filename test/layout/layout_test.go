@@ -35,9 +35,8 @@ var layers = [][]string{
 	// Commands and the daemon.
 	{"pkg/cli/demo", "pkg/cli/hasetup", "pkg/cli/setup"},
 	{"pkg/cli/client", "pkg/cli/keybundle", "pkg/daemon"},
-	{"pkg/daemon/api", "pkg/daemon/assemble"},
 	{"pkg/cli/dispatch"},
-	{"pkg/daemon/hostapi", "pkg/cli/dispatch/overview"},
+	{"pkg/cli/dispatch/overview", "pkg/daemon/api", "pkg/daemon/assemble"},
 	{"pkg/diagnose/bugreport", "pkg/diagnose/check", "pkg/cli/hastatus"},
 
 	// The membership of machines.

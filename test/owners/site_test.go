@@ -12,11 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/cli/plugin/install"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/importing"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/detached"
@@ -94,11 +93,10 @@ func (s *site) startHost(t *testing.T) {
 		Now: time.Now, Log: storage.Quiet(), Volumes: s.host.Service, Driver: rig.Driver, HostName: "storage-1", ZFS: s.data,
 		Targets: []*target.Target{{Name: "offsite", Repository: repository, Installation: "production"}},
 	})
-	var commands admin.Server
-	hostapi.Host{
+	commands := api.Host{
 		Volumes: s.host.Service, Backups: backups, Restores: restores, TakeOver: s.takeOver, MayReadSecrets: func(context.Context) bool { return true },
-	}.Handle(&commands)
-	machine.Calls.HandleCommands(t.Context(), &commands)
+	}.ForRouters()
+	machine.Calls.HandleCommands(t.Context(), commands)
 	machine.Start(directory.Online)
 	s.write(t, "router.yaml", fmt.Sprintf("mode: router\nrunDir: %s\ndirectory: {certDir: %s}\nrouter: {pools: [{name: tank, hosts: [%q]}]}\n",
 		machines.CertDir, machines.Config.Directory.CertDir, machine.Address))

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -23,7 +24,26 @@ const (
 type Handler func(ctx context.Context, request io.Reader, write func(any) error)
 
 // Server holds the handlers of a daemon. The zero value is ready to use.
-type Server struct{ handlers map[string]Handler }
+type Server struct {
+	handlers map[string]Handler
+	// functions has the argument of each Handle, for Invoke.
+	functions map[string]any
+}
+
+// Forward lets s answer a name with the handler that another server, or s itself, has for a method.
+// It does nothing if that server lacks the method.
+func (s *Server) Forward(name string, to *Server, method string) {
+	if handler := to.handlers[method]; handler != nil {
+		s.init()
+		s.handlers[name] = handler
+	}
+}
+
+func (s *Server) init() {
+	if s.handlers == nil {
+		s.handlers, s.functions = map[string]Handler{}, map[string]any{}
+	}
+}
 
 // Handlers returns the handlers by the names of their methods, for a transport other than HTTP.
 func (s *Server) Handlers() map[string]Handler { return s.handlers }
@@ -43,9 +63,8 @@ func (s *Server) HTTP(ctx context.Context) *http.Server {
 // disconnects. The handler may report progress from several goroutines. Reports that arrive
 // after the handler has returned are dropped.
 func (m Method[Request, Report, Result]) Handle(s *Server, handler func(context.Context, Request, func(Report)) (Result, error)) {
-	if s.handlers == nil {
-		s.handlers = map[string]Handler{}
-	}
+	s.init()
+	s.functions[string(m)] = handler
 	s.handlers[string(m)] = func(ctx context.Context, from io.Reader, write func(any) error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -77,6 +96,23 @@ func (m Method[Request, Report, Result]) Handle(s *Server, handler func(context.
 		}
 		send(message[Report, Result]{Last: true, Result: result})
 	}
+}
+
+// Answer is like Handle for a handler that reports no progress.
+func (m Method[Request, Report, Result]) Answer(s *Server, handler func(context.Context, Request) (Result, error)) {
+	m.Handle(s, func(ctx context.Context, r Request, _ func(Report)) (Result, error) { return handler(ctx, r) })
+}
+
+// Invoke is like Call for a server in this process. Nothing is encoded, so the handler's results arrive unchanged.
+func (m Method[Request, Report, Result]) Invoke(ctx context.Context, s *Server, request Request, report func(Report)) (none Result, _ error) {
+	handler, ok := s.functions[string(m)].(func(context.Context, Request, func(Report)) (Result, error))
+	if !ok {
+		return none, fmt.Errorf("this process has no handler for %s", m)
+	}
+	if report == nil {
+		report = func(Report) {}
+	}
+	return handler(ctx, request, report)
 }
 
 // write sends one value without buffering it.

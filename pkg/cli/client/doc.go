@@ -1,3 +1,3 @@
-// Package client gives commands access to pools, volumes and hosts. It calls the running daemon, or
-// opens the pools in the command's own process.
+// Package client gives commands access to pools, volumes and hosts. Call is the way to a host, whether the running
+// daemon, the hosts of a router or the command's own process answers.
 package client

@@ -1,11 +1,8 @@
 package client
 
 import (
-	"errors"
-
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/hostroot"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -45,23 +42,4 @@ func OpenPassive(c config.Config, log logrus.FieldLogger) (*Passive, error) {
 		Adopter: assemble.Adopter(volumes, runner),
 		Finder:  volumes.NewFinder(newNodeState(c, runner)),
 	}, nil
-}
-
-// inDaemonOrHere calls inDaemon with the daemon's socket. If that reports that no daemon is running,
-// it calls here with a passive controller, and waits for the operations that here has started.
-func inDaemonOrHere[T any](c config.Config, log logrus.FieldLogger, inDaemon func(socket string) (T, error), here func(*Passive) (T, error)) (result T, err error) {
-	socket, err := api.Socket(c)
-	if err != nil {
-		return result, err
-	}
-	if result, err = inDaemon(socket); !errors.Is(err, admin.ErrNotRunning) {
-		return result, err
-	}
-	volumes, err := OpenPassive(c, log)
-	if err != nil {
-		return result, err
-	}
-	result, err = here(volumes)
-	assemble.DrainOperations(log, volumes.Shutdown, assemble.DrainTimeout)
-	return result, errors.Join(err, volumes.Close())
 }

@@ -2,11 +2,16 @@ package client
 
 import (
 	"net"
+	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/spf13/pflag"
+
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
@@ -21,44 +26,70 @@ func addChangedVolume(e *rig.Env) {
 	e.WriteData("v", "nfs", "new")
 }
 
-func socketOf(t *testing.T, commands *admin.Server) string {
-	socket := filepath.Join(t.TempDir(), "s")
+// hostsWithDaemon returns a storage host whose daemon answers the given calls, and the function that stops that daemon.
+func hostsWithDaemon(t *testing.T, commands *admin.Server) (_ *Hosts, stop func() error) {
+	root, err := os.MkdirTemp("", "tarn") // t.TempDir can exceed the length limit of a socket path
+	rig.Must(t, err)
+	t.Cleanup(func() { os.RemoveAll(root) })
+	set := &pflag.FlagSet{}
+	flags := config.Bind(set)
+	rig.Must(t, set.Parse([]string{"--pool=tank=tank/csi", "--address=" + rig.Address, "--host-root=" + root}))
+	c, err := flags.Load()
+	rig.Must(t, err)
+	socket, err := api.Socket(c)
+	rig.Must(t, err)
+	rig.Must(t, os.MkdirAll(filepath.Dir(socket), 0o700))
 	l, err := net.Listen("unix", socket)
 	rig.Must(t, err)
 	server := commands.HTTP(t.Context())
 	go func() { _ = server.Serve(l) }() // ends with the Close below
 	t.Cleanup(func() { rig.Must(t, server.Close()) })
-	return socket
+	return &Hosts{Config: c}, server.Close
+}
+
+func hostsWithPools(volumes *controller.Service) *Hosts {
+	h := &Hosts{}
+	h.usePools(volumes)
+	return h
+}
+
+func plan(t *testing.T, h *Hosts) (_ rollback.Proposal, apply func(rollback.Request) error, _ error) {
+	p, err := Call(t.Context(), h, api.PlanRollback, rollbackTarget, nil)
+	return p, func(r rollback.Request) error {
+		_, err := Call(t.Context(), h, api.ApplyRollback, r, nil)
+		return err
+	}, err
 }
 
 func TestRollbackInTheDaemon(t *testing.T) {
 	e := rig.New(t)
 	addChangedVolume(e)
 	rig.Must(t, e.Pool.TakeSnapshot(rig.Parent+"/v@auto"))
-	var commands admin.Server
-	api.HandleRollback(&commands, e.Service)
-	p, apply, err := planInDaemon(t.Context(), socketOf(t, &commands), rollbackTarget)
+	h, stop := hostsWithDaemon(t, api.Host{Volumes: e.Service}.ForCommands())
+	p, apply, err := plan(t, h)
 	rig.Must(t, err)
-	_, err = apply(t.Context(), p.Plan.Request(false))
+	err = apply(p.Plan.Request(false))
 	rig.WantKind(t, err, fault.Precondition, "--destroy-newer")
-	_, err = apply(t.Context(), p.Plan.Request(true))
+	err = apply(p.Plan.Request(true))
 	rig.Must(t, err)
 	e.WantData("v", "nfs", "old")
 	if p.Source == nil || len(p.Source.Capabilities) == 0 {
 		t.Errorf("the source of a claim is %+v", p.Source)
 	}
+
+	rig.Must(t, stop())
+	rig.WantKind(t, apply(p.Plan.Request(true)), admin.ErrNotRunning)
 }
 
 func TestRollbackWithAnOlderDaemon(t *testing.T) {
 	e := rig.New(t)
 	addChangedVolume(e)
-	var commands admin.Server
-	api.HandleTrash(&commands, e.Service)
-	_, _, err := planInDaemon(t.Context(), socketOf(t, &commands), rollbackTarget)
+	h, _ := hostsWithDaemon(t, &admin.Server{})
+	_, _, err := plan(t, h)
 	rig.WantKind(t, err, fault.Precondition, "does not offer rollback", "restart the daemon with this version")
 
 	// Version 0.1.0 has no socket for commands, but locks the pool.
-	_, _, err = planHere(t.Context(), e.PassiveService(), rollbackTarget)
+	_, _, err = plan(t, hostsWithPools(e.PassiveService()))
 	rig.WantKind(t, err, fault.Unavailable, "restart an older daemon")
 }
 
@@ -67,17 +98,17 @@ func TestRollbackWithoutADaemon(t *testing.T) {
 	addChangedVolume(e)
 	rig.Must(t, e.Close())
 	command := e.PassiveService()
-	p, apply, err := planHere(t.Context(), command, rollbackTarget)
+	p, apply, err := plan(t, hostsWithPools(command))
 	rig.Must(t, err)
 
 	e.Start() // while the command waits for the answer
 	rig.Must(t, e.Pools().Find("tank").Err())
-	_, err = apply(t.Context(), p.Plan.Request(false))
+	err = apply(p.Plan.Request(false))
 	rig.WantKind(t, err, fault.Unavailable, "another process serves")
 	e.WantData("v", "nfs", "new")
 
 	rig.Must(t, e.Close())
-	_, err = apply(t.Context(), p.Plan.Request(false))
+	err = apply(p.Plan.Request(false))
 	rig.Must(t, err)
 	e.WantData("v", "nfs", "old")
 	rig.Must(t, command.Close())
@@ -88,7 +119,7 @@ func TestRollbackOfADrainedPoolWithoutADaemon(t *testing.T) {
 	addChangedVolume(m.Env)
 	rig.Must(t, m.DrainPool(false))
 	rig.Must(t, m.Close())
-	_, _, err := planHere(t.Context(), m.PassiveService(), rollbackTarget)
+	_, _, err := plan(t, hostsWithPools(m.PassiveService()))
 	rig.WantKind(t, err, fault.Unavailable, "drained")
 	if got := m.Property(rig.Parent+"/v", "mounted"); got != "no" {
 		t.Errorf("mounted is %s in the drained pool", got)

@@ -23,7 +23,7 @@ func CompareWithDaemon(ctx context.Context, c config.Config) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, summaryTimeout)
 	defer cancel()
 	ours := c.Summary()
-	daemon, err := api.GetSummary.Call(ctx, filepath.Join(c.HostRoot, api.SummarySocket(c)), admin.None{}, nil)
+	daemon, err := api.GetConfig.Call(ctx, filepath.Join(c.HostRoot, api.SummarySocket(c)), admin.None{}, nil)
 	if err == nil {
 		return ours.Differences(daemon), nil
 	}
@@ -33,7 +33,7 @@ func CompareWithDaemon(ctx context.Context, c config.Config) ([]string, error) {
 	// The endpoint itself may have changed.
 	others, globErr := filepath.Glob(filepath.Join(c.HostRoot, c.RunDir, "config-*.sock"))
 	for _, socket := range others {
-		if daemon, err := api.GetSummary.Call(ctx, socket, admin.None{}, nil); err == nil && ours.SharesFile(daemon) {
+		if daemon, err := api.GetConfig.Call(ctx, socket, admin.None{}, nil); err == nil && ours.SharesFile(daemon) {
 			return ours.Differences(daemon), nil
 		}
 	}
@@ -53,7 +53,7 @@ func Replicas(ctx context.Context, c config.Config, refresh bool) ([]report.Repl
 	if err != nil {
 		return nil, err
 	}
-	return api.ListReplicas.Call(ctx, socket, refresh, nil)
+	return api.Oldest(api.ListReplicas).Call(ctx, socket, refresh, nil)
 }
 
 // Problems returns the problems of the running daemon. Use it before hostroot.Enter.

@@ -9,7 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/controller/trash"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/discard"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -28,15 +28,15 @@ func checkAnswer(h *Host, answer any, pools ...string) error {
 
 func volumesIn(answer any) (ids []string) {
 	switch a := answer.(type) {
-	case []hostapi.Names:
-		return idsOf(a, func(v hostapi.Names) string { return v.ID })
-	case []hostapi.Volume:
-		return idsOf(a, func(v hostapi.Volume) string { return v.ID })
+	case []api.Names:
+		return idsOf(a, func(v api.Names) string { return v.ID })
+	case []api.Volume:
+		return idsOf(a, func(v api.Volume) string { return v.ID })
 	case []report.SnapshotEntry:
 		return idsOf(a, func(e report.SnapshotEntry) string { return e.Volume })
 	case []report.TrashEntry:
 		return idsOf(a, func(e report.TrashEntry) string { return e.ID })
-	case []hostapi.Recoverables:
+	case []api.Recoverables:
 		for _, r := range a {
 			for _, v := range r.Volumes {
 				ids = append(ids, v.ID)

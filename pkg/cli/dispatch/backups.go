@@ -10,7 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -104,7 +104,7 @@ func (b Backups) Init(ctx context.Context, req backup.InitRequest, progress back
 	hosts, absent, failures := b.hostsWith(req.Target)
 	var m merged
 	for _, h := range hosts {
-		r, err := call(ctx, h, hostapi.InitBackups, req, progress)
+		r, err := call(ctx, h, api.InitBackups, req, progress)
 		m.add(h, r, nil)
 		failures = errors.Join(failures, err)
 	}
@@ -125,7 +125,7 @@ func (b Backups) List(ctx context.Context, scope backup.Scope, progress backup.P
 func (b Backups) list(ctx context.Context, hosts []*Host, scope backup.Scope, progress backup.Progress) (m merged, byHost []backup.Result) {
 	progress = serialized(progress)
 	byHost = m.addEach(hosts, func(h *Host) (backup.Result, error) {
-		return call(ctx, h, hostapi.ListBackups, b.ownPools(scope), progress)
+		return call(ctx, h, api.ListBackups, b.ownPools(scope), progress)
 	})
 	return m, byHost
 }
@@ -157,7 +157,7 @@ func (b Backups) BackUp(ctx context.Context, scope backup.Scope, progress backup
 	m.addEach(shares.hosts(b.Fleet), func(h *Host) (backup.Result, error) {
 		own := scope
 		own.Names, own.ExceptPools = shares[h], h.idlePools()
-		return call(ctx, h, hostapi.RunBackups, own, progress)
+		return call(ctx, h, api.RunBackups, own, progress)
 	})
 	return m.Result, nil
 }

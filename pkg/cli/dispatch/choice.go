@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
 )
@@ -37,7 +37,7 @@ func (b Backups) choose(ctx context.Context, req backup.RestoreRequest, progress
 		return nil, nil, err
 	}
 	progress = serialized(progress)
-	choose, _ := hostapi.CallsFor(req)
+	choose, _ := api.CallsFor(req)
 	choices, errs := each(hosts, func(h *Host) ([]backup.Choice, error) {
 		own := req
 		own.Scope = b.ownPools(req.Scope)

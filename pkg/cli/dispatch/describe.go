@@ -9,7 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
 )
@@ -21,8 +21,8 @@ const repositoryTimeout = time.Minute
 type Description struct {
 	ID string `json:"id"`
 	// Host and Volume are unset if the pool cannot be read.
-	Host   string          `json:"host,omitempty"`
-	Volume *hostapi.Volume `json:"volume,omitempty"`
+	Host   string      `json:"host,omitempty"`
+	Volume *api.Volume `json:"volume,omitempty"`
 	// Standbys is set instead of Volume. It lists the other copies of the pool.
 	Standbys []Replica `json:"standbys,omitempty"`
 	// Backups lists what the repositories have of the volume, oldest first. BackupsError explains what it may lack.
@@ -66,11 +66,11 @@ func (f *Fleet) addVolume(ctx context.Context, d *Description) error {
 	if err != nil {
 		return err
 	}
-	list, err := listPools(ctx, f, hostapi.ListVolumes, poolOf(d.ID))
+	list, err := listPools(ctx, f, api.ListVolumes, poolOf(d.ID))
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(list, func(v hostapi.Volume) bool { return v.ID == d.ID })
+	i := slices.IndexFunc(list, func(v api.Volume) bool { return v.ID == d.ID })
 	if i < 0 {
 		return fault.New(fault.NotFound, "volume %s has just been deleted", d.ID)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/discard"
@@ -40,7 +40,7 @@ func (b Backups) PlanDiscard(ctx context.Context, scope backup.Scope, name strin
 	if err != nil {
 		return none, err
 	}
-	c, err := callFor(ctx, b.Fleet, id, hostapi.PlanDiscard, discard.Request{Scope: b.ownPools(scope), Copy: discard.Copy{Volume: id}})
+	c, err := callFor(ctx, b.Fleet, id, api.PlanDiscard, discard.Request{Scope: b.ownPools(scope), Copy: discard.Copy{Volume: id}})
 	if err != nil {
 		return none, explainOldHost(err, id)
 	}
@@ -70,7 +70,7 @@ func (b Backups) checkDisplacesNoData(ctx context.Context, scope backup.Scope, c
 			earlier = append(earlier, v.ID)
 		}
 	}
-	for _, e := range Trash(b).List(ctx).Entries {
+	for _, e := range b.Fleet.ListTrash(ctx).Entries {
 		if e.Owner.HasClaimOf(c.Owner) {
 			earlier = append(earlier, e.ID)
 		}
@@ -107,10 +107,10 @@ func (b Backups) findCopy(ctx context.Context, name string) (string, error) {
 
 // originalOf also accepts a volume that was restored from the original's backups to take its place, as after a lost host
 // or a replacement. A volume in the trash does not count, and neither does an empty one with the claim's name.
-func (x index) originalOf(c discard.Copy) (none hostapi.Names, _ error) {
-	at := slices.IndexFunc(x.volumes, func(v hostapi.Names) bool { return v.UUID == c.Original })
+func (x index) originalOf(c discard.Copy) (none api.Names, _ error) {
+	at := slices.IndexFunc(x.volumes, func(v api.Names) bool { return v.UUID == c.Original })
 	if at < 0 {
-		at = slices.IndexFunc(x.volumes, func(v hostapi.Names) bool { return v.Succeeds == c.Original && v.UUID != c.UUID })
+		at = slices.IndexFunc(x.volumes, func(v api.Names) bool { return v.Succeeds == c.Original && v.UUID != c.UUID })
 	}
 	switch {
 	case at < 0 && x.unread != nil:
@@ -133,6 +133,6 @@ func (b Backups) Discard(ctx context.Context, scope backup.Scope, id, digest str
 	if plan.Digest() != digest {
 		return plan, discard.Result{}, discard.ErrChanged
 	}
-	result, err := callFor(ctx, b.Fleet, plan.Volume, hostapi.DiscardCopy, discard.Request{Scope: b.ownPools(scope), Copy: plan.Copy})
+	result, err := callFor(ctx, b.Fleet, plan.Volume, api.DiscardCopy, discard.Request{Scope: b.ownPools(scope), Copy: plan.Copy})
 	return plan, result, err
 }

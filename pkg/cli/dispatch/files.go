@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/browse"
 )
@@ -20,7 +20,7 @@ func (f *Fleet) ReadSnapshotFiles(ctx context.Context, r browse.SnapshotRequest,
 	if err != nil {
 		return err
 	}
-	return readFiles(ctx, h, hostapi.ReadSnapshotFiles, r, receive)
+	return readFiles(ctx, h, api.ReadSnapshotFiles, r, receive)
 }
 
 // ReadFiles reads the backup that a restore would use, even if its pool is lost. An error of receive ends the call.
@@ -42,10 +42,10 @@ func (b Backups) ReadFiles(ctx context.Context, r backup.FilesRequest, receive f
 	a := claims[0]
 	h := a.readers[max(0, slices.IndexFunc(a.readers, func(v vote) bool { return slices.Contains(v.host.Served, poolOf(a.backup.Volume)) }))].host
 	r.Scope, r.BackupID = b.ownPools(r.Scope), a.backup.ID()
-	return readFiles(ctx, h, hostapi.ReadBackupFiles, r, receive)
+	return readFiles(ctx, h, api.ReadBackupFiles, r, receive)
 }
 
-func readFiles[Request any](ctx context.Context, h *Host, m hostapi.FilesCall[Request], r Request, receive func(browse.Piece) error) error {
+func readFiles[Request any](ctx context.Context, h *Host, m api.FilesCall[Request], r Request, receive func(browse.Piece) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var failure error

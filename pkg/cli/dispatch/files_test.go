@@ -11,7 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/protect/browse"
@@ -20,13 +20,13 @@ import (
 
 // filesHost serves the pool of its name, and has a backup from pool b for each claim.
 func filesHost(name string, calls *admin.Server, claims ...string) *Host {
-	hostapi.ChooseBackups.Handle(calls, func(context.Context, backup.RestoreRequest, backup.Progress) (list []backup.Choice, _ error) {
+	api.ChooseBackups.Handle(calls, func(context.Context, backup.RestoreRequest, backup.Progress) (list []backup.Choice, _ error) {
 		for _, claim := range claims {
 			list = append(list, backup.Choice{Claim: claim, Backup: &catalog.Backup{Volume: "b/v"}})
 		}
 		return list, nil
 	})
-	h := &Host{Name: name, Served: []string{name}, Info: hostapi.Info{Pools: []string{name, "foreign"}, Targets: []string{"offsite"}}}
+	h := &Host{Name: name, Served: []string{name}, Info: api.Info{Pools: []string{name, "foreign"}, Targets: []string{"offsite"}}}
 	h.transport = func(ctx context.Context, method string, request []byte) (io.ReadCloser, error) {
 		var response bytes.Buffer
 		calls.Handlers()[method](ctx, bytes.NewReader(request), json.NewEncoder(&response).Encode)
@@ -37,7 +37,7 @@ func filesHost(name string, calls *admin.Server, claims ...string) *Host {
 
 func TestFilesComeFromTheHostOfThePool(t *testing.T) {
 	var a, b admin.Server
-	hostapi.ReadBackupFiles.Handle(&b, func(_ context.Context, r backup.FilesRequest, report func(browse.Piece)) (admin.None, error) {
+	api.ReadBackupFiles.Handle(&b, func(_ context.Context, r backup.FilesRequest, report func(browse.Piece)) (admin.None, error) {
 		if !slices.Equal(r.ExceptPools, []string{"foreign"}) {
 			t.Errorf("the request omits the pools %q", r.ExceptPools)
 		}
@@ -56,12 +56,11 @@ func TestFilesComeFromTheHostOfThePool(t *testing.T) {
 }
 
 func TestFilesOfOtherClaimsAreRefused(t *testing.T) {
-	var calls admin.Server
+	calls := api.Host{Volumes: rig.New(t).Service, Files: &api.Files{}, MayReadSecrets: func(context.Context) bool { return false }}.ForRouters()
 	read := func(installation string, claims ...string) error {
 		r := backup.FilesRequest{Scope: backup.Scope{Selection: catalog.Selection{Installation: installation}}}
-		return Backups{&Fleet{Hosts: []*Host{filesHost("b", &calls, claims...)}}}.ReadFiles(t.Context(), r, nil)
+		return Backups{&Fleet{Hosts: []*Host{filesHost("b", calls, claims...)}}}.ReadFiles(t.Context(), r, nil)
 	}
-	hostapi.Host{Volumes: rig.New(t).Service, Files: &hostapi.Files{}, MayReadSecrets: func(context.Context) bool { return false }}.Handle(&calls)
 	rig.WantKind(t, read("", "x", "y"), fault.Invalid, "2 claims")
 	rig.WantKind(t, read("other", "x"), fault.Precondition, "holds the CA")
 }

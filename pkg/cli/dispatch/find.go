@@ -9,18 +9,18 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // index has the names of the live volumes. unread names the pools that it lacks.
 type index struct {
-	volumes []hostapi.Names
+	volumes []api.Names
 	unread  error
 }
 
 func (f *Fleet) readIndex(ctx context.Context, pools ...string) (x index) {
-	x.volumes, x.unread = listPools(ctx, f, hostapi.ListNames, pools...)
+	x.volumes, x.unread = listPools(ctx, f, api.ListNames, pools...)
 	return x
 }
 
@@ -32,7 +32,7 @@ func (f *Fleet) FindVolume(ctx context.Context, name string) (string, error) {
 		if x.unread != nil {
 			return "", x.unread
 		}
-		if slices.ContainsFunc(x.volumes, func(v hostapi.Names) bool { return v.ID == name }) {
+		if slices.ContainsFunc(x.volumes, func(v api.Names) bool { return v.ID == name }) {
 			return name, nil
 		}
 	}

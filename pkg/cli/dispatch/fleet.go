@@ -1,5 +1,5 @@
 // Package dispatch passes an operator's command to the right storage hosts, and merges their answers. It runs in the
-// command's own process, and keeps no state. Package hostapi is the other end.
+// command's own process, and keeps no state. Package api is the other end.
 //
 // A list shows what the reachable hosts have, and its error names the others. A change never guesses: it is refused if
 // a pool that cannot be read might hold the volume that is meant.
@@ -17,7 +17,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/fleet/link"
 	"github.com/tarn-csi/tarn/pkg/fleet/router/hosts"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -38,7 +38,7 @@ type Host struct {
 	Served []string
 	// Err is set if the host is silent or too old. It names the command to run there, and Info is then empty.
 	Err error
-	hostapi.Info
+	api.Info
 
 	transport admin.Transport
 }
@@ -107,7 +107,7 @@ func OpenLocal(ctx context.Context, name, socket string) (*Fleet, error) {
 func (h *Host) readInfo(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	h.Info, err = hostapi.GetInfo.CallOver(ctx, h.transport, admin.None{}, nil)
+	h.Info, err = api.GetInfo.CallOver(ctx, h.transport, admin.None{}, nil)
 	return err
 }
 
@@ -206,7 +206,7 @@ func each[Item, Result any](items []Item, work func(Item) (Result, error)) ([]Re
 }
 
 // listPools joins the lists of the pools that can be read. The result is never nil, and the error names the other pools.
-func listPools[Row any](ctx context.Context, f *Fleet, m hostapi.PoolList[Row], pools ...string) ([]Row, error) {
+func listPools[Row any](ctx context.Context, f *Fleet, m api.PoolList[Row], pools ...string) ([]Row, error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	lists, errs := each(pools, func(pool string) ([]Row, error) { return callFor(ctx, f, pool, m, pool) })

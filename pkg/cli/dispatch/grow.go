@@ -3,12 +3,12 @@ package dispatch
 import (
 	"context"
 
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/restore"
 )
 
 // Grow is like restore.Host.Grow, on the host of the volume.
 func (b Backups) Grow(ctx context.Context, req restore.GrowRequest) (restore.Grown, error) {
-	grown, err := callFor(ctx, b.Fleet, req.Volume, hostapi.GrowRestored, req)
+	grown, err := callFor(ctx, b.Fleet, req.Volume, api.GrowRestored, req)
 	return grown, explainOldHost(err, req.Volume)
 }

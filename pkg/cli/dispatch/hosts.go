@@ -11,7 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/diagnose/bugreport"
 )
 
@@ -26,7 +26,7 @@ type Replica struct {
 func (f *Fleet) Replicas(ctx context.Context, refresh bool) ([]Replica, error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	answers, errs := each(f.Hosts, func(h *Host) ([]report.Replica, error) { return call(ctx, h, hostapi.ListReplicas, refresh, nil) })
+	answers, errs := each(f.Hosts, func(h *Host) ([]report.Replica, error) { return call(ctx, h, api.ListReplicas, refresh, nil) })
 	list := []Replica{}
 	for i, h := range f.Hosts {
 		for _, r := range answers[i] {
@@ -43,7 +43,7 @@ func (f *Fleet) Replicas(ctx context.Context, refresh bool) ([]Replica, error) {
 func (f *Fleet) Report(ctx context.Context) (files []bugreport.File) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	answers, errs := each(f.Hosts, func(h *Host) ([]hostapi.ReportFile, error) { return call(ctx, h, hostapi.GetReport, admin.None{}, nil) })
+	answers, errs := each(f.Hosts, func(h *Host) ([]api.ReportFile, error) { return call(ctx, h, api.GetReport, admin.None{}, nil) })
 	for i, h := range f.Hosts {
 		// The names come from the host, and must not lead out of the archive's directory.
 		dir := fmt.Sprintf("hosts/%d-%s", i+1, url.QueryEscape(h.Name))

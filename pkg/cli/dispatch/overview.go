@@ -8,7 +8,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/cli/dispatch/overview"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/detached"
 	"github.com/tarn-csi/tarn/pkg/status"
 )
@@ -28,7 +28,7 @@ type (
 )
 
 // CountProtection returns the totals for a list of volumes.
-func CountProtection(list []hostapi.Volume) (p Protection) {
+func CountProtection(list []api.Volume) (p Protection) {
 	for _, v := range list {
 		if v.Ephemeral {
 			continue
@@ -55,7 +55,7 @@ func (f *Fleet) Overview(ctx context.Context, ofRouter []status.Problem) (Overvi
 	summaries, errs := each(f.Hosts, func(h *Host) (status.Summary, error) {
 		// A pool that is suspended or draining is not served, but its host has its state and its problems.
 		impaired := slices.DeleteFunc(without(h.Pools, h.AbsentPools), func(pool string) bool { return f.unserved[pool] == nil })
-		return call(limited, h, hostapi.GetSummary, slices.Concat(h.Served, impaired), nil)
+		return call(limited, h, api.GetSummary, slices.Concat(h.Served, impaired), nil)
 	})
 	pools := map[string]PoolRow{}
 	for i, h := range f.Hosts {

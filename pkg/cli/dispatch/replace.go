@@ -10,7 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/shell"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/replace"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -89,8 +89,8 @@ func (f *Fleet) selectVolumes(ctx context.Context, names []string, namespace str
 	return distinct(ids), nil
 }
 
-func (r *Replacement) partOf(h *Host, confirmed []replace.Item) hostapi.Replacement {
-	part := hostapi.Replacement{Confirmed: replace.Confirmed{Request: r.request}, Key: r.key}
+func (r *Replacement) partOf(h *Host, confirmed []replace.Item) api.Replacement {
+	part := api.Replacement{Confirmed: replace.Confirmed{Request: r.request}, Key: r.key}
 	part.Volumes = r.shares[h]
 	part.Items = slices.DeleteFunc(slices.Clone(confirmed), func(it replace.Item) bool { return !slices.Contains(part.Volumes, it.Volume) })
 	return part
@@ -99,7 +99,7 @@ func (r *Replacement) partOf(h *Host, confirmed []replace.Item) hostapi.Replacem
 func volumeOfItem(it replace.Item) string { return it.Volume }
 
 // askForItems refuses an answer that is not about exactly the host's volumes.
-func (r *Replacement) askForItems(ctx context.Context, h *Host, m admin.Method[hostapi.Replacement, admin.Progress, []replace.Item], confirmed []replace.Item, progress backup.Progress) ([]replace.Item, error) {
+func (r *Replacement) askForItems(ctx context.Context, h *Host, m admin.Method[api.Replacement, admin.Progress, []replace.Item], confirmed []replace.Item, progress backup.Progress) ([]replace.Item, error) {
 	items, err := call(ctx, h, m, r.partOf(h, confirmed), progress)
 	if err == nil && !slices.Equal(idsOf(items, volumeOfItem), r.shares[h]) {
 		return nil, fmt.Errorf("host %s has answered with other volumes than it was asked for: examine that host", h.Name)
@@ -111,7 +111,7 @@ func (r *Replacement) askForItems(ctx context.Context, h *Host, m admin.Method[h
 func (r *Replacement) Plan(ctx context.Context, progress backup.Progress) ([]replace.Item, error) {
 	progress = serialized(progress)
 	lists, errs := each(r.shares.hosts(r.fleet), func(h *Host) ([]replace.Item, error) {
-		return r.askForItems(ctx, h, hostapi.PlanReplacement, nil, progress)
+		return r.askForItems(ctx, h, api.PlanReplacement, nil, progress)
 	})
 	items := slices.Concat(lists...)
 	warnOfLags(items)
@@ -137,7 +137,7 @@ func warnOfLags(items []replace.Item) {
 func (r *Replacement) Restore(ctx context.Context, confirmed []replace.Item, progress backup.Progress) error {
 	progress = serialized(progress)
 	_, errs := each(r.shares.hosts(r.fleet), func(h *Host) (backup.Result, error) {
-		return call(ctx, h, hostapi.RestoreReplacement, r.partOf(h, confirmed), progress)
+		return call(ctx, h, api.RestoreReplacement, r.partOf(h, confirmed), progress)
 	})
 	return errors.Join(errs...)
 }
@@ -159,7 +159,7 @@ func (r *Replacement) Exchange(ctx context.Context, confirmed []replace.Item, pr
 		return present, nil
 	}
 	for _, h := range r.shares.hosts(r.fleet) {
-		done, err := r.askForItems(ctx, h, hostapi.ExchangeReplacement, present, progress)
+		done, err := r.askForItems(ctx, h, api.ExchangeReplacement, present, progress)
 		if err != nil && len(items) > 0 {
 			err = fmt.Errorf("%w\nother hosts have replaced their volumes, so keep the workloads stopped, and repeat the command", err)
 		}
@@ -172,9 +172,9 @@ func (r *Replacement) Exchange(ctx context.Context, confirmed []replace.Item, pr
 }
 
 // Cancel ends the restore, and removes the waiting copies.
-func (r *Replacement) Cancel(ctx context.Context, isConfirmed bool) (all hostapi.Canceled, failures error) {
+func (r *Replacement) Cancel(ctx context.Context, isConfirmed bool) (all api.Canceled, failures error) {
 	for _, h := range r.shares.hosts(r.fleet) {
-		c, err := call(ctx, h, hostapi.CancelReplacement, replace.Cancellation{Volumes: r.shares[h], IsConfirmed: isConfirmed}, nil)
+		c, err := call(ctx, h, api.CancelReplacement, replace.Cancellation{Volumes: r.shares[h], IsConfirmed: isConfirmed}, nil)
 		all.Removed, all.Warnings = append(all.Removed, c.Removed...), append(all.Warnings, c.Warnings...)
 		all.WasRunning, failures = all.WasRunning || c.WasRunning, errors.Join(failures, err)
 	}

@@ -9,18 +9,18 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/detached"
 )
 
 // Restore makes each volume on the host that serves its pool. With a key, the hosts continue if the call ends, and a
 // later call with that key waits for the same restores.
-func (b Backups) Restore(ctx context.Context, req hostapi.RestoreRequest, progress backup.Progress) (backup.Result, error) {
-	if req.To != "" || len(req.Paths) > 0 {
-		return backup.Result{}, hostapi.ErrHostPath
+func (b Backups) Restore(ctx context.Context, req api.RestoreRequest, progress backup.Progress) (backup.Result, error) {
+	if req.NamesHostPath() {
+		return backup.Result{}, api.ErrHostPath
 	}
-	_, restore := hostapi.CallsFor(req.RestoreRequest)
+	_, restore := api.CallsFor(req.RestoreRequest)
 	if b.Fleet.isLocal {
 		r, err := restore.CallOver(ctx, b.Fleet.Hosts[0].transport, req, progress)
 		if err == nil {
@@ -51,7 +51,7 @@ func (b Backups) Restore(ctx context.Context, req hostapi.RestoreRequest, progre
 	hosts := parts.names.hosts(b.Fleet)
 	results, errs := each(hosts, func(h *Host) (backup.Result, error) {
 		if len(parts.volumes[h]) == 0 && !req.DryRun {
-			return call(ctx, h, hostapi.FollowRestore, req.Key, progress)
+			return call(ctx, h, api.FollowRestore, req.Key, progress)
 		}
 		own := req
 		own.Scope = b.ownPools(req.Scope)
@@ -72,13 +72,13 @@ func (b Backups) Restore(ctx context.Context, req hostapi.RestoreRequest, progre
 }
 
 // release lets the hosts forget a detached restore, once the command has the results of all of them.
-func release(ctx context.Context, hosts []*Host, req hostapi.RestoreRequest, r *backup.Result) {
+func release(ctx context.Context, hosts []*Host, req api.RestoreRequest, r *backup.Result) {
 	if req.Key == "" || req.DryRun {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	_, errs := each(hosts, func(h *Host) (admin.None, error) { return call(ctx, h, hostapi.ReleaseRestore, req.Key, nil) })
+	_, errs := each(hosts, func(h *Host) (admin.None, error) { return call(ctx, h, api.ReleaseRestore, req.Key, nil) })
 	if err := errors.Join(errs...); err != nil {
 		r.Warnings = append(r.Warnings, "the same command may show this result again: "+err.Error())
 	}
@@ -158,7 +158,7 @@ func (b Backups) hostsRestoring(key string) []*Host {
 
 // CancelRestore ends the restores with a key. It fails unless one was running and all hosts have answered.
 func (b Backups) CancelRestore(ctx context.Context, key string) error {
-	wasRunning, errs := each(b.Fleet.Hosts, func(h *Host) (bool, error) { return call(ctx, h, hostapi.CancelRestore, key, nil) })
+	wasRunning, errs := each(b.Fleet.Hosts, func(h *Host) (bool, error) { return call(ctx, h, api.CancelRestore, key, nil) })
 	switch err := errors.Join(errs...); {
 	case err != nil:
 		return fmt.Errorf("the restore has ended only on the hosts that answered: %w", err)

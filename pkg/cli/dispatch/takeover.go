@@ -9,7 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/importing"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 )
 
 // TakeOver runs a step of an import on the only host that has the dataset.
@@ -17,7 +17,7 @@ func (f *Fleet) TakeOver(ctx context.Context, r importing.Request) (none importi
 	send := func(h *Host, step importing.Step) (importing.Answer, error) {
 		own := r
 		own.Step, own.ExceptPools = step, h.idlePools()
-		return call(ctx, h, hostapi.TakeOver, own, nil)
+		return call(ctx, h, api.TakeOver, own, nil)
 	}
 	answers, errs := each(f.Hosts, func(h *Host) (importing.Answer, error) { return send(h, importing.Locate) })
 	var found []*Host

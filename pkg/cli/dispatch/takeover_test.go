@@ -9,7 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/controller/importing"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 )
 
 func TestAnImportNeverGuessesTheHost(t *testing.T) {
@@ -25,7 +25,7 @@ func TestAnImportNeverGuessesTheHost(t *testing.T) {
 		var moved string
 		for name, handle := range map[string]string{"a": c.a, "b": c.b} {
 			var calls admin.Server
-			hostapi.TakeOver.Handle(&calls, func(_ context.Context, r importing.Request, _ func(admin.None)) (importing.Answer, error) {
+			api.TakeOver.Handle(&calls, func(_ context.Context, r importing.Request, _ func(admin.None)) (importing.Answer, error) {
 				if handle == "down" {
 					return importing.Answer{}, errors.New(handle)
 				}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 )
 
@@ -23,7 +23,7 @@ func (b Backups) Verify(ctx context.Context, req backup.VerifyRequest, progress 
 	}
 	return d.run(b, req.Scope, func(h *Host, own backup.Scope) (backup.Result, error) {
 		req.Scope = own
-		return call(ctx, h, hostapi.VerifyBackups, req, progress)
+		return call(ctx, h, api.VerifyBackups, req, progress)
 	}), nil
 }
 
@@ -59,7 +59,7 @@ func (b Backups) Forget(ctx context.Context, req backup.ForgetRequest, progress 
 	}
 	r := d.run(b, req.Scope, func(h *Host, own backup.Scope) (backup.Result, error) {
 		req.Scope = own
-		return call(ctx, h, hostapi.ForgetBackups, req, progress)
+		return call(ctx, h, api.ForgetBackups, req, progress)
 	})
 	if len(r.Backups) == 0 && len(r.Failures) > 0 && !req.Apply {
 		return r, errors.New(strings.Join(r.Failures, "\n")) // there is nothing to confirm

@@ -13,26 +13,26 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/controller/rollback"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 )
 
 // Volumes lists the volumes with their copies, sorted by ID.
-func (f *Fleet) Volumes(ctx context.Context) ([]hostapi.Volume, error) {
-	list, err := listPools(ctx, f, hostapi.ListVolumes, f.Pools...)
-	slices.SortFunc(list, func(a, b hostapi.Volume) int { return cmp.Compare(a.ID, b.ID) })
+func (f *Fleet) Volumes(ctx context.Context) ([]api.Volume, error) {
+	list, err := listPools(ctx, f, api.ListVolumes, f.Pools...)
+	slices.SortFunc(list, func(a, b api.Volume) int { return cmp.Compare(a.ID, b.ID) })
 	return list, err
 }
 
 // Snapshots is like snapshot.Store.Inventory for all hosts.
 func (f *Fleet) Snapshots(ctx context.Context) ([]report.SnapshotEntry, error) {
-	list, err := listPools(ctx, f, hostapi.ListSnapshots, f.Pools...)
+	list, err := listPools(ctx, f, api.ListSnapshots, f.Pools...)
 	slices.SortStableFunc(list, func(a, b report.SnapshotEntry) int { return cmp.Compare(a.Volume, b.Volume) })
 	return list, err
 }
 
 // ListRecoverable is like orphan.Finder.ListRecoverable for all hosts.
 func (f *Fleet) ListRecoverable(ctx context.Context) (volumes []record.Recoverable, skipped []orphan.Skipped, _ error) {
-	pools, err := listPools(ctx, f, hostapi.ListRecoverable, f.Pools...)
+	pools, err := listPools(ctx, f, api.ListRecoverable, f.Pools...)
 	for _, p := range pools {
 		volumes, skipped = append(volumes, p.Volumes...), append(skipped, p.Skipped...)
 	}
@@ -41,33 +41,33 @@ func (f *Fleet) ListRecoverable(ctx context.Context) (volumes []record.Recoverab
 	return volumes, skipped, err
 }
 
-// PlanRollback accepts any name of a volume.
-func (f *Fleet) PlanRollback(ctx context.Context, t rollback.Target) (_ rollback.Proposal, err error) {
+// planRollback accepts any name of a volume.
+func (f *Fleet) planRollback(ctx context.Context, t rollback.Target) (_ rollback.Proposal, err error) {
 	if t.VolumeID, err = f.FindVolume(ctx, t.VolumeID); err != nil {
 		return rollback.Proposal{}, err
 	}
-	return callFor(ctx, f, t.VolumeID, hostapi.PlanRollback, t)
+	return callFor(ctx, f, t.VolumeID, api.PlanRollback, t)
 }
 
-// ApplyRollback takes a request from the plan.
-func (f *Fleet) ApplyRollback(ctx context.Context, r rollback.Request) (rollback.Plan, error) {
-	plan, err := callFor(ctx, f, r.VolumeID, hostapi.ApplyRollback, r)
+// applyRollback takes a request from the plan.
+func (f *Fleet) applyRollback(ctx context.Context, r rollback.Request) (rollback.Plan, error) {
+	plan, err := callFor(ctx, f, r.VolumeID, api.ApplyRollback, r)
 	if err != nil && (ctx.Err() != nil || fault.Kind(err) == fault.Unavailable) {
 		err = fmt.Errorf("%w: a rollback that has begun continues on the host; see its log", err)
 	}
 	return plan, err
 }
 
-// Clone makes a volume from a scheduled snapshot, on the host of its source.
-func (f *Fleet) Clone(ctx context.Context, r provision.CloneRequest) (_ provision.Cloned, err error) {
+// clone makes a volume from a scheduled snapshot, on the host of its source.
+func (f *Fleet) clone(ctx context.Context, r provision.CloneRequest) (_ provision.Cloned, err error) {
 	if r.Volume, err = f.FindVolume(ctx, r.Volume); err != nil {
 		return provision.Cloned{}, err
 	}
-	return callFor(ctx, f, r.Volume, hostapi.Clone, r)
+	return callFor(ctx, f, r.Volume, api.Clone, r)
 }
 
-// Protect is like provision.Provisioner.Protect. It changes nothing unless each reachable host accepts the request.
-func (f *Fleet) Protect(ctx context.Context, r provision.ProtectRequest, done func(report.Protection)) error {
+// protect is like provision.Provisioner.Protect. It changes nothing unless each reachable host accepts the request.
+func (f *Fleet) protect(ctx context.Context, r provision.ProtectRequest, done func(report.Protection)) error {
 	x := f.readIndex(ctx, f.Pools...)
 	named := map[*Host][]string{}
 	for _, name := range r.Volumes {
@@ -84,7 +84,7 @@ func (f *Fleet) Protect(ctx context.Context, r provision.ProtectRequest, done fu
 	send := func(h *Host, onlyCheck bool) error {
 		own := r
 		own.Volumes, own.ExceptPools, own.OnlyCheck = named[h], h.idlePools(), onlyCheck
-		_, err := call(ctx, h, hostapi.Protect, own, done)
+		_, err := call(ctx, h, api.Protect, own, done)
 		return err
 	}
 	var failures error

@@ -17,7 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/fleet/machines/authority"
 	"github.com/tarn-csi/tarn/pkg/monitoring"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
@@ -32,8 +32,8 @@ const (
 func hoursAgo(n int) time.Time { return time.Now().Add(-time.Duration(n) * time.Hour) }
 
 // manyVolumes returns 2,000 volumes, of which each fourth has no backup. The first two have hostile names.
-func manyVolumes() []hostapi.Volume {
-	list := make([]hostapi.Volume, 2000)
+func manyVolumes() []api.Volume {
+	list := make([]api.Volume, 2000)
 	for i := range list {
 		v := &list[i]
 		v.UUID = fmt.Sprintf("%08x-4c1e-4f0a-9c1b-7d5c2a10%04x", uint32(i)*2654435761, i)
@@ -60,10 +60,10 @@ func answer[Request, Report, Result any](on *admin.Server, m admin.Method[Reques
 }
 
 // serveHost returns the socket of a fake host, so that the views read a real dispatch.Fleet.
-func serveHost(t *testing.T, list []hostapi.Volume) string {
-	var names []hostapi.Names
+func serveHost(t *testing.T, list []api.Volume) string {
+	var names []api.Names
 	for _, v := range list {
-		names = append(names, hostapi.Names{ID: v.ID, UUID: v.UUID, Owner: v.Owner})
+		names = append(names, api.Names{ID: v.ID, UUID: v.UUID, Owner: v.Owner})
 	}
 	backups := make([]backup.Row, 3)
 	for i := range backups {
@@ -72,19 +72,19 @@ func serveHost(t *testing.T, list []hostapi.Volume) string {
 	}
 	backups[0].Damaged, backups[1].Missing.Files = true, []string{hostile}
 	var host admin.Server
-	answer(&host, hostapi.GetInfo, hostapi.Info{Version: "v1", Pools: []string{"tank"}, Targets: []string{"offsite"}})
-	answer(&host, hostapi.ListNames, names)
-	answer(&host, hostapi.ListVolumes, list)
-	answer(&host, hostapi.ListBackups, backup.Result{Backups: backups})
-	answer(&host, hostapi.ListReplicas, []report.Replica{{Pool: "far", Role: report.RoleStandby, Synced: hoursAgo(1)}})
-	answer(&host, hostapi.ListSnapshots, []report.SnapshotEntry{
+	answer(&host, api.GetInfo, api.Info{Version: "v1", Pools: []string{"tank"}, Targets: []string{"offsite"}})
+	answer(&host, api.ListNames, names)
+	answer(&host, api.ListVolumes, list)
+	answer(&host, api.ListBackups, backup.Result{Backups: backups})
+	answer(&host, api.ListReplicas, []report.Replica{{Pool: "far", Role: report.RoleStandby, Synced: hoursAgo(1)}})
+	answer(&host, api.ListSnapshots, []report.SnapshotEntry{
 		{Volume: list[0].ID, Name: "unrelated", Kind: report.KindTarn, VolumeDeleted: true},
 		{Volume: list[0].ID, Name: "unrelated", Kind: report.KindRound},
 		{Volume: list[1].ID, Name: "unrelated", Kind: report.KindTarn},
 		{Volume: list[0].ID, Name: hostile, Kind: report.KindForeign, Created: hoursAgo(9), DataBytes: 2 << 30},
 		{Volume: list[0].ID, Name: "before-upgrade", Kind: report.KindTarn, Created: hoursAgo(1), DataBytes: 3 << 30},
 	})
-	answer(&host, hostapi.ListTrash, []report.TrashEntry{
+	answer(&host, api.ListPoolTrash, []report.TrashEntry{
 		{ID: "tank/old", Owner: list[0].Owner, Held: true},
 		{ID: "tank/cart", UUID: list[1].UUID, Protocol: volume.NFS, SizeBytes: 5 << 30, Deleted: hoursAgo(2), Expires: hoursAgo(-80)},
 	})
@@ -103,7 +103,7 @@ func serveHost(t *testing.T, list []hostapi.Volume) string {
 	return listener.Addr().String()
 }
 
-func daemonWith(list []hostapi.Volume) monitoring.Sources {
+func daemonWith(list []api.Volume) monitoring.Sources {
 	pool := report.Pool{Name: "tank", Parent: "tank/csi", State: "ONLINE", UsedBytes: 6 << 40, AvailableBytes: 9 << 40}
 	for _, v := range list {
 		pool.Volumes = append(pool.Volumes, report.Volume{Entry: v.Entry})
@@ -117,7 +117,7 @@ func daemonWith(list []hostapi.Volume) monitoring.Sources {
 
 func newSite(t *testing.T) Site { return siteWith(t, manyVolumes()) }
 
-func siteWith(t *testing.T, list []hostapi.Volume) Site {
+func siteWith(t *testing.T, list []api.Volume) Site {
 	socket, daemon := serveHost(t, list), daemonWith(list)
 	return Site{
 		Driver: daemon.Driver, Version: daemon.Version, Status: monitoring.PageBody(daemon),

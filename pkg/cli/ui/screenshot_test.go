@@ -23,7 +23,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/cli/plugin/viewer"
 	"github.com/tarn-csi/tarn/pkg/cli/ui/tunnel"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-	"github.com/tarn-csi/tarn/pkg/daemon/hostapi"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -69,7 +69,7 @@ func TestScreenshots(t *testing.T) {
 // smallCluster returns the scene of the manual's picture.
 func smallCluster(t *testing.T) Site {
 	minutesAgo := func(n int) time.Time { return time.Now().Add(-time.Duration(n) * time.Minute) }
-	var list []hostapi.Volume
+	var list []api.Volume
 	for _, c := range []struct {
 		uuid, namespace, claim, protocol          string
 		sizeGi                                    int64
@@ -82,7 +82,7 @@ func smallCluster(t *testing.T) Site {
 		{"e83a1f09-6c27-4d15-8f4b-a90d3e5c72b8", "nextcloud", "postgres", volume.ISCSI, 50, 31, 12, 41},
 		{"a41f68d0-b7c3-4e59-a206-d18c97f3e5b4", "photos", "library", volume.NFS, 1024, 18, 552, 866},
 	} {
-		var v hostapi.Volume
+		var v api.Volume
 		v.ID, v.Owner = "tank/pvc-"+c.uuid, volume.Owner{Namespace: c.namespace, Claim: c.claim}
 		v.Protocol, v.SizeBytes = c.protocol, c.sizeGi<<30
 		if c.snapshots > 0 {

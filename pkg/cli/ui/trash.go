@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
@@ -14,7 +13,7 @@ func (s Site) loadTrash(ctx context.Context, p *page) error {
 	if err != nil {
 		return err
 	}
-	contents := dispatch.Trash{Fleet: fleet}.List(ctx)
+	contents := fleet.ListTrash(ctx)
 	for _, text := range contents.Unreadable {
 		p.notice(errors.New(text))
 	}

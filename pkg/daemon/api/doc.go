@@ -1,5 +1,8 @@
-// Package api defines the calls from commands to a running daemon: their sockets, names and types,
-// and the controller's handlers. Package admin is the transport.
+// Package api declares the calls of commands, with their sockets, names and types, and has the handlers of a storage
+// host. Package admin is the transport.
 //
-// A command can be newer than the daemon, so the names of calls and JSON fields must not change.
+// Each call has one declaration and one handler. routerCalls lists the calls that a router may make, and aliases has
+// the further names under which calls were released.
+//
+// A command or a router can be newer or older than a daemon, so the names of calls and JSON fields must not change.
 package api

@@ -27,7 +27,7 @@ func HandleMachines(commands *admin.Server, holder *authority.Service) {
 }
 
 func onHolder[Request, Result any](commands *admin.Server, holder *authority.Service, m admin.Method[Request, admin.None, Result], handler func(context.Context, Request) (Result, error)) {
-	m.Handle(commands, func(ctx context.Context, r Request, _ func(admin.None)) (none Result, _ error) {
+	m.Answer(commands, func(ctx context.Context, r Request) (none Result, _ error) {
 		if holder == nil {
 			return none, authority.ErrNotHolder
 		}

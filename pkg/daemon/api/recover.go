@@ -25,19 +25,19 @@ var errNoCluster = fault.New(fault.Precondition, "this daemon cannot list the Pe
 
 // HandleRecovery registers the calls above. binder is nil outside Kubernetes.
 func HandleRecovery(commands *admin.Server, binder *rebind.Binder) {
-	GetCluster.Handle(commands, func(ctx context.Context, _ admin.None, _ func(admin.None)) (string, error) {
+	GetCluster.Answer(commands, func(ctx context.Context, _ admin.None) (string, error) {
 		if binder == nil {
 			return "", nil
 		}
 		return binder.PlainOrder(ctx).Cluster, nil
 	})
-	ExplainClaim.Handle(commands, func(ctx context.Context, o volume.Owner, _ func(admin.None)) (rebind.Explanation, error) {
+	ExplainClaim.Answer(commands, func(ctx context.Context, o volume.Owner) (rebind.Explanation, error) {
 		if binder == nil {
 			return rebind.Explanation{}, errNoCluster
 		}
 		return binder.Explain(ctx, o)
 	})
-	PlanRecovery.Handle(commands, func(ctx context.Context, s rebind.Selection, _ func(admin.None)) (rebind.Plan, error) {
+	PlanRecovery.Answer(commands, func(ctx context.Context, s rebind.Selection) (rebind.Plan, error) {
 		if binder == nil {
 			return rebind.Plan{}, errNoCluster
 		}

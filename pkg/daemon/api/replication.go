@@ -22,8 +22,6 @@ const (
 	ResendVolume    VolumeRepair                                                           = "pool/resend"
 	RestoreVanished VolumeRepair                                                           = "pool/restore"
 	DiscardVanished VolumeRepair                                                           = "pool/discard"
-	// ListReplicas reads the pools again if its request is true.
-	ListReplicas admin.Method[bool, admin.None, []report.Replica] = "pool/status"
 )
 
 // VolumeRepair is a call for one volume of a copied pool.
@@ -52,12 +50,6 @@ func HandleReplication(commands *admin.Server, s *replica.Service, compare func(
 			return replica.Survey{}, err
 		}
 		return p.Migrate(ctx, r, progress)
-	})
-	ListReplicas.Handle(commands, func(ctx context.Context, refresh bool, _ func(admin.None)) (_ []report.Replica, err error) {
-		if refresh {
-			err = s.Measure(ctx)
-		}
-		return s.Status(), err
 	})
 	withStatus := func(change func(*replica.Pool, context.Context) error) poolHandler[report.Replica] {
 		return func(p *replica.Pool, ctx context.Context) (report.Replica, error) {
@@ -92,7 +84,7 @@ func handleRepairs(commands *admin.Server, s *replica.Service) {
 	for method, repair := range map[VolumeRepair]func(replica.Repairs, context.Context, string) error{
 		ResendVolume: replica.Repairs.Resend, RestoreVanished: replica.Repairs.Restore, DiscardVanished: replica.Repairs.Discard,
 	} {
-		method.Handle(commands, func(ctx context.Context, r PoolVolume, _ func(admin.None)) (admin.None, error) {
+		method.Answer(commands, func(ctx context.Context, r PoolVolume) (admin.None, error) {
 			p, err := s.Pool(r.Pool)
 			if err == nil {
 				err = repair(p.Repairs(), ctx, r.Volume)
@@ -105,7 +97,7 @@ func handleRepairs(commands *admin.Server, s *replica.Service) {
 type poolHandler[Result any] func(*replica.Pool, context.Context) (Result, error)
 
 func handlePool[Result any](commands *admin.Server, s *replica.Service, m admin.Method[string, admin.None, Result], handler poolHandler[Result]) {
-	m.Handle(commands, func(ctx context.Context, name string, _ func(admin.None)) (result Result, err error) {
+	m.Answer(commands, func(ctx context.Context, name string) (result Result, err error) {
 		p, err := s.Pool(name)
 		if err != nil {
 			return result, err

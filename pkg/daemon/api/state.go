@@ -11,8 +11,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/status"
 )
 
-// GetSummary describes the daemon's configuration, on SummarySocket.
-const GetSummary admin.Method[admin.None, admin.None, config.Summary] = "config/summary"
+// GetConfig describes the daemon's configuration, on SummarySocket.
+const GetConfig admin.Method[admin.None, admin.None, config.Summary] = "config/summary"
 
 // GetState returns the daemon's part of a bug report, on SummarySocket.
 const GetState admin.Method[admin.None, admin.None, DaemonState] = "daemon/state"

@@ -39,6 +39,8 @@ type Daemon struct {
 	Args []string
 	// Binary is the program to run. The default is the repository's bin/tarn.
 	Binary string
+	// CommandBinary is the program that Command runs, with the same default.
+	CommandBinary string
 	// ReadyTimeout limits how long Start waits. Zero means readyTimeout.
 	ReadyTimeout time.Duration
 	// Env holds additional environment variables.
@@ -104,7 +106,7 @@ func (d *Daemon) Command(ctx context.Context, args ...string) (string, error) {
 		return "", err
 	}
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, filepath.Join(root, "bin", "tarn"), append(args, d.flags()...)...)
+	cmd := exec.CommandContext(ctx, cmp.Or(d.CommandBinary, filepath.Join(root, "bin", "tarn")), append(args, d.flags()...)...)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {

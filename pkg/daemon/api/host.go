@@ -1,4 +1,4 @@
-package hostapi
+package api
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/importing"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/controller/rollback"
 	"github.com/tarn-csi/tarn/pkg/diagnose/bugreport"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/detached"
@@ -20,11 +21,19 @@ type Replicas interface {
 	Status() []report.Replica
 }
 
-// Host answers the calls.
+// Reverter is implemented by rollback.Reverter.
+type Reverter interface {
+	Plan(context.Context, rollback.Target) (rollback.Proposal, error)
+	Apply(context.Context, rollback.Request) (rollback.Plan, error)
+}
+
+// Host answers the calls. In a command's own process, it has either Volumes or Backups.
 type Host struct {
 	Volumes  *controller.Service
 	Backups  *backup.Service
 	Restores *detached.Restores
+	// Reverter can be nil, which means that of Volumes.
+	Reverter Reverter
 	// Files can be nil, and the host then offers no files.
 	Files *Files
 	// TakeOver can be nil, and the host then offers no imports.
@@ -33,27 +42,55 @@ type Host struct {
 	Replicas  Replicas
 	Summarize func(pools []string) status.Summary
 	Report    func(context.Context) []bugreport.File
-	// MayReadSecrets reports whether the caller can already obtain the secrets of the backup targets.
+	// MayReadSecrets reports whether a calling router can already obtain the secrets of the backup targets.
 	MayReadSecrets func(context.Context) bool
+
+	// isCallerLocal is true if the callers run on this host, and so can read its secrets and write its files.
+	isCallerLocal bool
 }
 
-// Handle registers all calls.
-func (h Host) Handle(on *admin.Server) {
-	handle(on, GetInfo, h.info)
-	handle(on, GetSummary, func(_ context.Context, pools []string) (status.Summary, error) { return h.Summarize(pools), nil })
-	handle(on, ListReplicas, h.replicas)
-	handle(on, GetReport, h.report)
-	h.handleVolumes(on)
-	h.handleBackups(on)
-	h.handleFiles(on)
-	if h.TakeOver != nil {
-		handle(on, TakeOver, h.TakeOver)
+// ForCommands returns all calls and their aliases, for the commands that run on this host.
+func (h Host) ForCommands() *admin.Server {
+	h.isCallerLocal = true
+	all := h.handleAll()
+	for name, alias := range aliases {
+		// A command with replication must detect a daemon that was started without it.
+		if name != string(ListReplicas) || h.Replicas != nil {
+			all.Forward(alias, all, name)
+		}
 	}
+	return all
 }
 
-// handle registers a call that reports no progress.
-func handle[Request, Result any](on *admin.Server, m admin.Method[Request, admin.None, Result], answer func(context.Context, Request) (Result, error)) {
-	m.Handle(on, func(ctx context.Context, r Request, _ func(admin.None)) (Result, error) { return answer(ctx, r) })
+// ForRouters returns only routerCalls.
+func (h Host) ForRouters() *admin.Server {
+	all, allowed := h.handleAll(), &admin.Server{}
+	for _, name := range routerCalls {
+		allowed.Forward(name, all, name)
+	}
+	return allowed
+}
+
+func (h Host) handleAll() *admin.Server {
+	on := &admin.Server{}
+	GetInfo.Answer(on, h.info)
+	GetSummary.Answer(on, func(_ context.Context, pools []string) (status.Summary, error) { return h.Summarize(pools), nil })
+	ListReplicas.Answer(on, h.replicas)
+	GetReport.Answer(on, h.report)
+	if h.Volumes != nil {
+		h.handleVolumes(on)
+		h.handleRollback(on)
+	}
+	if h.Backups != nil {
+		h.handleBackups(on)
+	}
+	if h.Files != nil {
+		h.handleFiles(on)
+	}
+	if h.TakeOver != nil {
+		TakeOver.Answer(on, h.TakeOver)
+	}
+	return on
 }
 
 func (h Host) info(context.Context, admin.None) (Info, error) {

@@ -1,4 +1,4 @@
-package hostapi
+package api
 
 import (
 	"context"
@@ -18,7 +18,7 @@ const (
 
 func (h Host) handleRestored(on *admin.Server) {
 	s, scope := discard.Service{Volumes: h.Volumes, Backups: h.Backups}, func(r *discard.Request) *backup.Scope { return &r.Scope }
-	handle(on, GrowRestored, h.Backups.Grow)
+	GrowRestored.Answer(on, h.Backups.Grow)
 	handleScoped(h, on, PlanDiscard, scope, func(ctx context.Context, r discard.Request, _ func(admin.None)) (discard.Copy, error) {
 		return s.Plan(ctx, r)
 	})

@@ -1,4 +1,4 @@
-package hostapi
+package api
 
 import (
 	"context"
@@ -26,17 +26,20 @@ func (h Host) handleRestores(on *admin.Server) {
 		}
 		return h.Restores.Follow(ctx, key, nil, progress)
 	})
-	handle(on, ReleaseRestore, func(_ context.Context, key string) (admin.None, error) {
+	ReleaseRestore.Answer(on, func(_ context.Context, key string) (admin.None, error) {
 		h.Restores.Release(key)
 		return admin.None{}, nil
 	})
-	handle(on, CancelRestore, h.Restores.Cancel)
+	CancelRestore.Answer(on, h.Restores.Cancel)
 }
 
 func (h Host) restore(ctx context.Context, r RestoreRequest, progress backup.Progress) (backup.Result, error) {
+	mayWriteFiles := h.isCallerLocal && r.Key == ""
 	switch {
-	case r.To != "" || len(r.Paths) > 0:
+	case r.NamesHostPath() && !mayWriteFiles:
 		return backup.Result{}, ErrHostPath
+	case r.Key == "":
+		return h.Backups.Restore(ctx, r.RestoreRequest, progress)
 	case len(r.Key) > maxKeyBytes:
 		return backup.Result{}, fault.New(fault.Invalid, "the command has more than %d bytes: select the claims with --namespace", maxKeyBytes)
 	}
@@ -47,7 +50,7 @@ func (h Host) restore(ctx context.Context, r RestoreRequest, progress backup.Pro
 		r.Pin = pin
 		return h.Backups.Restore(ctx, r.RestoreRequest, progress)
 	}
-	if r.Key == "" || r.DryRun {
+	if r.DryRun {
 		pin, _ := h.Restores.Find(r.Key)
 		return work(ctx, pin, progress)
 	}

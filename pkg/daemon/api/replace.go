@@ -1,4 +1,4 @@
-package hostapi
+package api
 
 import (
 	"context"
@@ -56,7 +56,7 @@ func (h Host) handleReplacements(on *admin.Server) {
 	handleScoped(h, on, ExchangeReplacement, scope, func(ctx context.Context, r Replacement, progress backup.Progress) ([]replace.Item, error) {
 		return s.Exchange(ctx, r.Confirmed, progress)
 	})
-	handle(on, CancelReplacement, func(ctx context.Context, req replace.Cancellation) (c Canceled, err error) {
+	CancelReplacement.Answer(on, func(ctx context.Context, req replace.Cancellation) (c Canceled, err error) {
 		for _, r := range h.Restores.Replacing(req.Volumes) {
 			wasRunning, err := h.Restores.Cancel(ctx, r.Key)
 			if err != nil {

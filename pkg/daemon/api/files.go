@@ -1,4 +1,4 @@
-package hostapi
+package api
 
 import (
 	"context"
@@ -26,9 +26,6 @@ type Files struct {
 }
 
 func (h Host) handleFiles(on *admin.Server) {
-	if h.Files == nil {
-		return
-	}
 	snapshots := browse.Snapshots{Volumes: h.Volumes, Open: h.Files.OpenSnapshot}
 	ReadSnapshotFiles.Handle(on, asReader(h.Files, snapshots.Read))
 	handleScoped(h, on, ReadBackupFiles, func(r *backup.FilesRequest) *backup.Scope { return &r.Scope }, asReader(h.Files, h.Backups.ReadFiles))

@@ -1,4 +1,4 @@
-package hostapi
+package api
 
 import (
 	"context"
@@ -7,37 +7,62 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/controller/rollback"
+	"github.com/tarn-csi/tarn/pkg/controller/trash"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
 )
 
 func (h Host) handleVolumes(on *admin.Server) {
 	v, pools := h.Volumes, h.Volumes.Pools()
-	handlePool(on, pools, ListNames, h.names)
-	handlePool(on, pools, ListVolumes, h.volumes)
-	handlePool(on, pools, ListSnapshots, v.Snapshots().PoolInventory)
-	handlePool(on, pools, ListTrash, v.Trash().ListPool)
-	handlePool(on, pools, ListRecoverable, func(ctx context.Context, p *pool.Pool) ([]Recoverables, error) {
+	handleList(on, pools, ListNames, h.names)
+	handleList(on, pools, ListVolumes, h.volumes)
+	handleList(on, pools, ListSnapshots, v.Snapshots().PoolInventory)
+	handleList(on, pools, ListPoolTrash, v.Trash().ListPool)
+	handleList(on, pools, ListRecoverable, func(ctx context.Context, p *pool.Pool) ([]Recoverables, error) {
 		volumes, skipped, err := v.NewFinder(nil).ListRecoverableIn(ctx, p)
 		return []Recoverables{{volumes, skipped}}, err
 	})
-	handle(on, PlanRollback, v.Reverter().Plan)
-	handle(on, ApplyRollback, v.Reverter().Apply)
-	handle(on, Clone, v.Provisioner().CloneScheduled)
-	handle(on, RestoreTrashed, v.Trash().Restore)
-	handle(on, DiscardTrashed, func(ctx context.Context, e report.TrashEntry) (admin.None, error) {
+	FindVolume.Answer(on, pools.FindVolume)
+	ListTrash.Answer(on, func(ctx context.Context, _ admin.None) (trash.Contents, error) { return v.Trash().List(ctx), nil })
+	Clone.Answer(on, v.Provisioner().CloneScheduled)
+	RestoreTrashed.Answer(on, v.Trash().Restore)
+	DiscardTrashed.Answer(on, func(ctx context.Context, e report.TrashEntry) (admin.None, error) {
 		return admin.None{}, v.Trash().Discard(ctx, e)
 	})
 	Protect.Handle(on, func(ctx context.Context, r provision.ProtectRequest, done func(report.Protection)) (admin.None, error) {
 		return admin.None{}, v.Provisioner().Protect(ctx, r, done)
 	})
+	ForceUnpublish.Answer(on, func(ctx context.Context, p Publication) (admin.None, error) {
+		return admin.None{}, v.Publisher().ForceUnpublish(ctx, p.VolumeID, p.NodeID)
+	})
+	ManageKeys.Handle(on, v.Keys().Manage)
+	MoveKeys.Handle(on, v.Keys().Manage)
+	GetService.Answer(on, func(ctx context.Context, zpool string) (move.Service, error) {
+		return v.Mover().Service(ctx, zpool, v.Reconciler().Last())
+	})
 }
 
-func handlePool[Row any](on *admin.Server, pools *pool.Set, m PoolList[Row], list func(context.Context, *pool.Pool) ([]Row, error)) {
-	handle(on, m, func(ctx context.Context, name string) ([]Row, error) {
+func (h Host) handleRollback(on *admin.Server) {
+	reverter := h.Reverter
+	if reverter == nil {
+		reverter = h.Volumes.Reverter()
+	}
+	PlanRollback.Answer(on, func(ctx context.Context, t rollback.Target) (_ rollback.Proposal, err error) {
+		if t.VolumeID, err = h.Volumes.Pools().FindVolume(ctx, t.VolumeID); err != nil {
+			return rollback.Proposal{}, err
+		}
+		return reverter.Plan(ctx, t)
+	})
+	ApplyRollback.Answer(on, reverter.Apply)
+}
+
+func handleList[Row any](on *admin.Server, pools *pool.Set, m PoolList[Row], list func(context.Context, *pool.Pool) ([]Row, error)) {
+	m.Answer(on, func(ctx context.Context, name string) ([]Row, error) {
 		p, err := pools.Usable(name)
 		if err != nil {
 			return nil, err

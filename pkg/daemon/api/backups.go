@@ -1,4 +1,4 @@
-package hostapi
+package api
 
 import (
 	"context"
@@ -17,6 +17,7 @@ func (h Host) handleBackups(on *admin.Server) {
 	handleScoped(h, on, ForgetBackups, func(r *backup.ForgetRequest) *backup.Scope { return &r.Scope }, h.forget)
 	handleScoped(h, on, ChooseBackups, func(r *backup.RestoreRequest) *backup.Scope { return &r.Scope }, b.Choose)
 	handleScoped(h, on, ChooseSalvage, func(r *backup.RestoreRequest) *backup.Scope { return &r.Scope }, b.Choose)
+	ReviewBackups.Handle(on, b.Review)
 	h.handleRestores(on)
 	h.handleReplacements(on)
 	h.handleRestored(on)
@@ -29,7 +30,9 @@ func handleScoped[Request, Report, Result any](h Host, on *admin.Server, m admin
 ) {
 	m.Handle(on, func(ctx context.Context, r Request, report func(Report)) (none Result, _ error) {
 		scope := scopeOf(&r)
-		if scope.IsConfined = scope.IsConfined || !h.MayReadSecrets(ctx); scope.IsConfined && scope.Installation != "" {
+		isTrusted := h.isCallerLocal || h.MayReadSecrets(ctx)
+		scope.IsConfined = scope.IsConfined || !isTrusted
+		if scope.IsConfined && scope.Installation != "" {
 			return none, notHolderError("select another installation")
 		}
 		return answer(ctx, r, report)

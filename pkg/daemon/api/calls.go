@@ -1,15 +1,12 @@
-// Package hostapi defines all that the commands in a router can ask of a storage host, and answers those calls.
-// The host's own commands reach the same calls on its admin socket.
-//
-// A request names pools, volumes and backups, but never a path or a program of the host. A router can be newer or
-// older than its hosts, so names and JSON fields must not change.
-package hostapi
+package api
 
 import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/controller/importing"
+	"github.com/tarn-csi/tarn/pkg/controller/keyring"
+	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/controller/orphan"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -23,6 +20,7 @@ import (
 )
 
 // These calls describe the host. A request of type []string lists the pools that count on it.
+// ListReplicas reads the pools again if its request is true.
 const (
 	GetInfo      admin.Method[admin.None, admin.None, Info]         = "GetInfo"
 	GetSummary   admin.Method[[]string, admin.None, status.Summary] = "GetSummary"
@@ -38,11 +36,17 @@ const (
 	ListNames       PoolList[Names]                = "ListNames"
 	ListVolumes     PoolList[Volume]               = "ListVolumes"
 	ListSnapshots   PoolList[report.SnapshotEntry] = "ListSnapshots"
-	ListTrash       PoolList[report.TrashEntry]    = "ListTrash"
+	ListPoolTrash   PoolList[report.TrashEntry]    = "ListTrash"
 	ListRecoverable PoolList[Recoverables]         = "ListRecoverable"
 )
 
-// These calls change volumes, which the router names by their IDs.
+// These calls read all pools of the host. FindVolume returns the ID of a volume, given any of its names.
+const (
+	FindVolume admin.Method[string, admin.None, string]             = "volumes/find"
+	ListTrash  admin.Method[admin.None, admin.None, trash.Contents] = "trash/list"
+)
+
+// These calls change volumes. A router names them by their IDs.
 const (
 	PlanRollback   admin.Method[rollback.Target, admin.None, rollback.Proposal]          = "PlanRollback"
 	ApplyRollback  admin.Method[rollback.Request, admin.None, rollback.Plan]             = "ApplyRollback"
@@ -51,6 +55,19 @@ const (
 	RestoreTrashed admin.Method[report.TrashEntry, admin.None, trash.Restored]           = "RestoreTrashed"
 	DiscardTrashed admin.Method[report.TrashEntry, admin.None, admin.None]               = "DiscardTrashed"
 )
+
+// ForceUnpublish is the call of `tarn unpublish --force`. It kills processes, so neither sidecars nor routers can reach it.
+const ForceUnpublish admin.Method[Publication, admin.None, admin.None] = "unpublish/force"
+
+// These are the calls of `tarn keys`, which have the same handler. Only MoveKeys may have the fields From, To and Force,
+// because an older daemon would ignore them and report success.
+const (
+	ManageKeys admin.Method[keyring.Request, admin.Progress, []keyring.Outcome] = "keys/manage"
+	MoveKeys   admin.Method[keyring.Request, admin.Progress, []keyring.Outcome] = "keys/move"
+)
+
+// GetService is the call with which the resource agent monitors a pool. It takes the name of a ZFS pool.
+const GetService admin.Method[string, admin.None, move.Service] = "pool/service"
 
 // TakeOver is a step of an import. It reaches only the datasets that the host's own setting importFrom admits.
 const TakeOver admin.Method[importing.Request, admin.None, importing.Answer] = "TakeOver"
@@ -71,6 +88,9 @@ const (
 	ReleaseRestore admin.Method[string, admin.None, admin.None]                         = "ReleaseRestore"
 	CancelRestore  admin.Method[string, admin.None, bool]                               = "CancelRestore"
 )
+
+// ReviewBackups serves `tarn check`.
+const ReviewBackups BackupCall[backup.Scope] = "backup/review"
 
 // These calls take the place of ChooseBackups and RestoreBackups for a salvage, so that an older host refuses it.
 const (
@@ -127,6 +147,12 @@ type Volume struct {
 	StandbyTime time.Time `json:"standbyTime,omitzero"`
 }
 
+// Publication names a node's access to a volume.
+type Publication struct {
+	VolumeID string `json:"volumeID"`
+	NodeID   string `json:"nodeID"`
+}
+
 // Recoverables is the result of orphan.Finder.ListRecoverableIn.
 type Recoverables struct {
 	Volumes []record.Recoverable `json:"volumes"`
@@ -138,6 +164,9 @@ type RestoreRequest struct {
 	backup.RestoreRequest
 	Key string `json:"key,omitempty"`
 }
+
+// NamesHostPath reports whether the request copies files into a directory of the host.
+func (r RestoreRequest) NamesHostPath() bool { return r.To != "" || len(r.Paths) > 0 }
 
 // ReportFile is one file of a bug report.
 type ReportFile struct {
