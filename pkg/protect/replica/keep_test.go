@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -293,4 +294,29 @@ func TestOlderBackupDoesNotReplaceTheLastCopy(t *testing.T) {
 	a.must(a.Rename(t.Context(), "tank/backup", a.child("share")))
 	a.sync()
 	b.wantDiverged("disk", "newer than the backup")
+}
+
+// ZFS finds the snapshot of a resumed stream by its GUID, even if another volume has taken the name.
+func TestResumedStreamNeverGetsTheKeyOfANewVolume(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.create("secret")
+	a.sync()
+	a.write("secret", noise())
+	a.failRound(cutShort)
+
+	// The stream of the disk replaces the volume while the resumed stream waits for its key.
+	a.create("disk")
+	a.keyLock.Lock()
+	replace := sync.OnceFunc(func() {
+		defer a.keyLock.Unlock()
+		a.trash("secret")
+		a.create("secret")
+	})
+	a.onSend = func(context.Context) { replace() }
+	err := a.pool.Sync(t.Context())
+	b.wantUsable()
+	wantError(t, err, "the volume was replaced during the round")
+
+	a.sync()
+	b.wantUsable()
 }

@@ -220,6 +220,10 @@ func (r *round) holdKey(ctx context.Context, e *manifest.Entry) (_ *record.Key, 
 		return nil, nil, err
 	}
 	d, err := r.ZFS.Get(ctx, e.Name)
+	// A resume token still finds the old volume's snapshot, whose copy would then get the new volume's record.
+	if isReplaced := record.UUIDOf(d) != e.UUID(); err == nil && isReplaced {
+		err = errors.New("the volume was replaced during the round")
+	}
 	if err == nil {
 		key, err = record.ReadKey(d)
 	}
