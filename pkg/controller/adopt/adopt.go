@@ -149,7 +149,9 @@ func (a *adoption) choosePool() error {
 		if strings.HasPrefix(p.Parent+"/", whole+"/") {
 			return fault.New(fault.Precondition, "%s cannot be adopted: it is or contains the parent dataset of pool %q", whole, p.Name)
 		}
-		if at, _, _ := strings.Cut(p.Parent, "/"); at != zpool || a.request.Pool != "" && a.request.Pool != p.Name {
+		at, _, _ := strings.Cut(p.Parent, "/")
+		isOtherRequested := a.request.Pool != "" && a.request.Pool != p.Name
+		if at != zpool || isOtherRequested {
 			continue
 		}
 		if whole[:strings.LastIndexByte(whole, '/')] == p.Parent {

@@ -128,7 +128,9 @@ func (a *adoption) volumeSettings(p class.Params, caps []string, uuid string, by
 		kept = append(slices.DeleteFunc(kept, func(s zfs.Setting) bool { return s.Name == volume.PropOwner }), record.OwnerSettings(as)...)
 	}
 	a.planned = volume.Volume{ID: a.id.String(), CapacityBytes: bytes, Context: p.WithFilesystemOf(caps).VolumeContext()}
-	if _, stored := a.dataset.Own(volume.PropFilesystemID); stored || a.class != nil && p.Kind() == volume.Filesystem {
+	_, hasStoredID := a.dataset.Own(volume.PropFilesystemID)
+	isImportedFilesystem := a.class != nil && p.Kind() == volume.Filesystem
+	if hasStoredID || isImportedFilesystem {
 		// A copy of the former volume may have stored the ID that ZFS gives this dataset. After an import, that ID
 		// would let a leftover mount of the old driver write again.
 		kept = append(kept, record.FilesystemIDSetting(volume.NewUUID(), uuid))

@@ -68,7 +68,13 @@ func lacksChoice(p *pool.Pool, r *record.Volume) bool {
 	}
 	restored := record.ReadRestored(r.Dataset)
 	isRebound := restored.Backup != "" && r.Assignment().Turn > 0
-	if r.Err != nil || !isPublished && !isRebound || !r.NeedsChoice() || r.Choice().Number > 0 {
+	if r.Err != nil {
+		return false
+	}
+	if wasUsed := isPublished || isRebound; !wasUsed {
+		return false
+	}
+	if !r.NeedsChoice() || r.Choice().Number > 0 {
 		return false
 	}
 	datasets, _ := p.Index.DatasetsOf(p.Name, record.ReadOwner(r.Dataset)) // without an index, the next reconcile decides
@@ -122,7 +128,8 @@ func (c Chooser) next(ctx context.Context, p *pool.Pool, r *record.Volume, clust
 func (c Chooser) idleRivals(ctx context.Context, r *record.Volume, cluster string, withLost bool) (map[string]record.Choice, error) {
 	rivals, owner := map[string]record.Choice{}, record.ReadOwner(r.Dataset)
 	add := func(uuid string, a record.Assignment, choice record.Choice) {
-		isOurs := cluster == "" || choice.Cluster == "" || choice.Cluster == cluster || a.OwnCluster() == cluster
+		isClusterUnknown := cluster == "" || choice.Cluster == ""
+		isOurs := isClusterUnknown || choice.Cluster == cluster || a.OwnCluster() == cluster
 		if isOurs && uuid != r.UUID {
 			rivals[uuid] = choice
 		}

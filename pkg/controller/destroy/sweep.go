@@ -42,7 +42,8 @@ func (ds *Destroyer) CleanTombstones(ctx context.Context, p *pool.Pool, changed 
 			ds.DestroyUnusedTombstones(ctx, p, key)
 			return nil
 		})
-		if held[key] = errors.Is(err, errHeld); !held[key] && ds.logOnce.IsNewError(dataset, err) {
+		held[key] = errors.Is(err, errHeld)
+		if !held[key] && ds.logOnce.IsNewError(dataset, err) {
 			ds.cfg.Log.WithError(err).WithField("dataset", dataset).Warn("cannot clean up tombstone, will retry")
 		}
 	}
@@ -103,7 +104,8 @@ var errHeld = errors.New("tombstone still has snapshots")
 // snapshot.
 func (ds *Destroyer) DestroyForeignSnapshots(ctx context.Context, snapshots []zfs.Dataset, foreign func(name string) bool) error {
 	for _, d := range snapshots {
-		if !foreign(d.Name) || len(d.Clones()) > 0 || d.Bytes("userrefs") > 0 {
+		isInUse := len(d.Clones()) > 0 || d.Bytes("userrefs") > 0
+		if !foreign(d.Name) || isInUse {
 			return errHeld
 		}
 	}

@@ -68,8 +68,7 @@ func (x *Exchanger) prepare(ctx context.Context, pair Pair, batch string) error 
 	if err != nil {
 		return err
 	}
-	isAvailable := in != nil && in.UUID == pair.Incoming.UUID && (in.IsWaitingFor(out) || in.ID == pair.ID && in.Trash != nil)
-	if !isAvailable || out.UUID != pair.Outgoing || out.UUID == in.UUID {
+	if in == nil || !isStillPair(pair, out, in) {
 		return fault.New(fault.Aborted, "volume %s or its replacement has just changed: repeat the command", pair.ID)
 	}
 	if nodes := out.Nodes(); len(nodes) > 0 {
@@ -139,7 +138,8 @@ func missingParameters(out, in *record.Volume) map[string]string {
 		name, isProperty := strings.CutPrefix(key, "zfs.")
 		wanted, isSet := out.Dataset.Own(name)
 		isAutomatic := name == "sync" && class.HasAutomaticSync(out.Dataset)
-		if present, _ := in.Dataset.Stored(name); isProperty && isSet && !isAutomatic && present != wanted {
+		isUserChoice := isProperty && isSet && !isAutomatic
+		if present, _ := in.Dataset.Stored(name); isUserChoice && present != wanted {
 			missing[key] = wanted
 		}
 	}
@@ -158,4 +158,16 @@ func missingHandSet(out, in *record.Volume) (list []zfs.Setting) {
 		}
 	}
 	return list
+}
+
+// isStillPair reports whether two volumes are those of a pair, and in can still replace out.
+func isStillPair(pair Pair, out, in *record.Volume) bool {
+	if in.UUID != pair.Incoming.UUID || out.UUID != pair.Outgoing {
+		return false
+	}
+	if isExchanged := out.UUID == in.UUID; isExchanged {
+		return false
+	}
+	isPredecessorInTrash := in.ID == pair.ID && in.Trash != nil
+	return in.IsWaitingFor(out) || isPredecessorInTrash
 }

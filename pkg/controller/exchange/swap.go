@@ -53,10 +53,11 @@ func (x *Exchanger) swap(ctx context.Context, p *pool.Pool, dataset string, id v
 	}
 	in, inErr := x.find(ctx, p, dataset)
 	out, outErr := x.find(ctx, p, p.Dataset(id.Component))
+	hasOtherVolume := in != nil && out != nil && out.UUID != in.Substitute().For
 	switch err := errors.Join(inErr, outErr); {
 	case err != nil:
 		return nil, err
-	case in == nil || out != nil && out.UUID != in.Substitute().For:
+	case in == nil || hasOtherVolume:
 		return []string{fmt.Sprintf("volume %s was not replaced, because another program has changed its datasets", id)}, nil
 	case out != nil:
 		if err := x.retire(ctx, p, out, in); err != nil {

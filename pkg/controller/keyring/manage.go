@@ -210,11 +210,13 @@ func (kr *Keyring) keyFamilies(ctx context.Context, p *pool.Pool, action Action)
 // manageKey applies an action to one key, and returns an outcome for each dataset.
 func (kr *Keyring) manageKey(ctx context.Context, r Request, f keyFamily, plugins []KMSEntry) []Outcome {
 	result := keyResults[r.Action]
+	skipsCurrent := r.Action == Rewrap && r.All && !r.Force
+	isOutdated := func(e Entry) bool { return e.State != Current || e.KMS != cmp.Or(r.To, e.KMS) }
 	var err error
 	switch {
 	case r.Action == Verify:
 		return kr.verifyFamily(ctx, f, plugins)
-	case r.Action == Rewrap && r.All && !r.Force && !slices.ContainsFunc(f, func(e Entry) bool { return e.State != Current || e.KMS != cmp.Or(r.To, e.KMS) }):
+	case skipsCurrent && !slices.ContainsFunc(f, isOutdated):
 		result = "unchanged"
 	default:
 		err = kr.runKeyAction(ctx, r, f.withRecord(), len(f), plugins)

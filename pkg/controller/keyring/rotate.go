@@ -130,7 +130,8 @@ func (kr *Keyring) rotateKey(ctx context.Context, r Request, e Entry) error {
 func canRescue(p *pool.Pool, root zfs.Dataset) bool {
 	id, valid := p.VolumeOf(root.Name)
 	r, ours := record.Read(id, root)
-	return valid && ours && r.IsEncrypted() && !root.KeyMissing()
+	isEncryptedVolume := valid && ours && r.IsEncrypted()
+	return isEncryptedVolume && !root.KeyMissing()
 }
 
 // nextKey returns the ZFS key that root must have after the action.
@@ -159,10 +160,15 @@ func (kr *Keyring) nextKey(ctx context.Context, action Action, root zfs.Dataset,
 // only the old key.
 func (kr *Keyring) lockedSharers(ctx context.Context, e Entry) ([]zfs.Dataset, error) {
 	sharers, err := kr.keySharers(ctx, e.pool, e.Dataset)
-	if err == nil && !slices.ContainsFunc(sharers, func(d zfs.Dataset) bool {
+	hasSameKey := func(d zfs.Dataset) bool {
 		k, err := record.ReadKey(d)
-		return err == nil && k.ID == e.key.ID || err != nil && e.err != nil && record.UUIDOf(d) == e.UUID
-	}) {
+		if err == nil {
+			return k.ID == e.key.ID
+		}
+		wasDamagedBefore := e.err != nil
+		return wasDamagedBefore && record.UUIDOf(d) == e.UUID
+	}
+	if err == nil && !slices.ContainsFunc(sharers, hasSameKey) {
 		err = fault.New(fault.Aborted, "volume %s was replaced while the command ran: repeat the command", e.Volume)
 	}
 	return sharers, err

@@ -65,7 +65,8 @@ func (u *keyUsers) has(id string) bool {
 // Use unlocks an encrypted volume or tombstone. The key stays loaded at least until the
 // caller calls done.
 func (kr *Keyring) Use(ctx context.Context, r *record.Volume) (done func(), err error) {
-	if !r.IsEncrypted() || !r.Params.Relock && !r.Dataset.KeyMissing() {
+	mayBeLocked := r.IsEncrypted() && (r.Params.Relock || r.Dataset.KeyMissing())
+	if !mayBeLocked {
 		return func() {}, nil
 	}
 	id := r.KeyLockID()

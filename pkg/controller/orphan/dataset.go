@@ -56,15 +56,19 @@ func classify(p *pool.Pool, d zfs.Dataset, found record.Descendants) (Orphan, bo
 	dir, name, nested := strings.Cut(rest, "/")
 	marked := record.IsMarked(d)
 	_, partial := zfs.ParsePartialName(d.Name)
+	isDirectlyInDir := !strings.Contains(name, "/")
+	isInTombstoneDir := dir == record.TombstoneDir && isDirectlyInDir
+	hasTombstoneName := !nested && strings.HasPrefix(dir, record.TombstonePrefix)
+	isInIncomingDir := dir == record.IncomingDir && isDirectlyInDir
 	_, isScratch := p.ScratchID(d.Name)
 	switch {
 	case isScratch:
 		return Orphan{Kind: KindDataset, Name: d.Name, Removal: RemovalKept, Why: "a temporary dataset of a backup or a restore: a daemon with a backup target destroys it when it is unused"}, true
 	case rest == record.TombstoneDir || rest == record.IncomingDir:
 		return Orphan{}, false
-	case dir == record.TombstoneDir && marked && !strings.Contains(name, "/"), !nested && marked && strings.HasPrefix(dir, record.TombstonePrefix):
+	case marked && (isInTombstoneDir || hasTombstoneName):
 		return tombstoneOrphan(d, found.Snapshots[d.Name]), true
-	case dir == record.IncomingDir && (marked || partial) && !strings.Contains(name, "/"):
+	case isInIncomingDir && (marked || partial):
 		return copyOrphan(p, d)
 	case !nested && zfs.IsProbeName(dir):
 		return Orphan{Kind: KindDataset, Name: d.Name, Removal: RemovalStopped, Why: "a temporary dataset left by an interrupted inspection of another dataset"}, true

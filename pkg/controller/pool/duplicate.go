@@ -25,7 +25,8 @@ func (s *Set) OtherWithUUID(ctx context.Context, r *record.Volume) (volume.ID, e
 		return volume.ID{}, nil
 	}
 	_, other, err := s.Load(ctx, publishedID, AnyState)
-	if fault.Kind(err) == fault.NotFound || err == nil && other.UUID != r.UUID {
+	isReplaced := err == nil && other.UUID != r.UUID
+	if fault.Kind(err) == fault.NotFound || isReplaced {
 		return volume.ID{}, nil
 	}
 	return publishedID, err

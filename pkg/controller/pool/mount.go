@@ -69,7 +69,9 @@ func (s *Set) Unmount(ctx context.Context, r *record.Volume) error {
 			// ReleaseBusy can wrongly report that the volume is in use. It searches the kernel's list of
 			// NFS state, and a user's file name in that list can look like a match. Try to unmount once
 			// more before giving up.
-			if last := s.cfg.Host.Unmount(ctx, dir); last == nil || ctx.Err() == nil && !errors.Is(last, zfs.ErrBusy) {
+			last := s.cfg.Host.Unmount(ctx, dir)
+			mayBeInUse := ctx.Err() != nil || errors.Is(last, zfs.ErrBusy)
+			if last == nil || !mayBeInUse {
 				return WrapError(last, "unmount volume %s", r.ID)
 			}
 			return fault.New(fault.KindOr(err, fault.Precondition), "volume %s is still in use: %w", r.ID, err)

@@ -171,7 +171,11 @@ func (c creation) resolveCloneConflict(ctx context.Context, p *pool.Pool, o *ori
 func (o *origin) isPartialClone(d zfs.Dataset) bool {
 	from, _ := d.Value("origin")
 	_, name, _ := zfs.CutSnapshot(from)
-	if from != o.snapshot && !strings.HasPrefix(from, o.dataset+"@"+record.ClonePrefix) || name == "" || !d.HasNoUserProperties() {
+	isFromSource := from == o.snapshot || strings.HasPrefix(from, o.dataset+"@"+record.ClonePrefix)
+	if isClone := name != ""; !isClone || !isFromSource {
+		return false
+	}
+	if !d.HasNoUserProperties() {
 		return false
 	}
 	return d.Bytes("usedbydataset") < zfs.UnwrittenCloneBytes
@@ -182,7 +186,8 @@ func (o *origin) isPartialClone(d zfs.Dataset) bool {
 func (c creation) grow(ctx context.Context, r *record.Volume) error {
 	short := r.SizeBytes < r.CreatedBytes
 	unreserved := !r.Params.Thin && r.Dataset.Bytes("refreservation") == 0
-	if c.from == nil || !short && !unreserved {
+	isUnfinished := short || unreserved
+	if c.from == nil || !isUnfinished {
 		return nil
 	}
 	bytes := max(r.SizeBytes, r.CreatedBytes)

@@ -206,7 +206,8 @@ func (c creation) hasMatchingCopy(ctx context.Context, p *pool.Pool, o *origin) 
 		return false, pool.WrapError(err, "read the copy %s", p.Incoming(c.id))
 	}
 	r, ours := record.Read(c.id, d)
-	same := ours && r.Err == nil && c.difference(r) == "" && r.Source.GUID == o.guid
+	isReadable := ours && r.Err == nil
+	same := isReadable && c.difference(r) == "" && r.Source.GUID == o.guid
 	if same {
 		c.attempt.uuid = r.UUID // this call takes over the existing copy, including its UUID
 	}

@@ -108,7 +108,8 @@ func (c creation) finishFill(ctx context.Context, p *pool.Pool, dataset string, 
 	if errors.Is(err, zfs.ErrExists) {
 		return fault.New(fault.Exists, "dataset %s exists: choose another name", p.Dataset(c.id.Component))
 	}
-	if c.indexClaim(p); err != nil {
+	c.indexClaim(p)
+	if err != nil {
 		return pool.WrapError(err, "complete volume %s", c.id)
 	}
 	_, r, err := c.pools.Load(ctx, c.id, pool.OnlyUsable)

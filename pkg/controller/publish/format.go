@@ -40,7 +40,9 @@ func (pb *Publisher) formatRule(ctx context.Context, rec *record.Volume, node st
 		}
 	}
 	_, isRepeated := rec.Publications[node]
-	c.Zeroed = (rec.IsNewDisk() || c.Zeroed && isRepeated) && !c.Written && c.Formatter == node
+	staysZeroed := c.Zeroed && isRepeated
+	mayFormat := !c.Written && c.Formatter == node
+	c.Zeroed = mayFormat && (rec.IsNewDisk() || staysZeroed)
 	changed, err := c.ChangedSettings(rec.Dataset)
 	return formatting{c.Format(node), c.Zeroed}, changed, err
 }

@@ -75,7 +75,11 @@ func (pb *Publisher) releaseLocal(ctx context.Context, p *pool.Pool, r *record.V
 	if pb.IsLocalOnly() && !force && slices.ContainsFunc(r.NetworkNodes(), isEnding) {
 		return fmt.Errorf("%w, or run `tarn unpublish --force` if this host has no export of it", localonly.ErrLocalOnly)
 	}
-	if !pb.cfg.Local.MayHaveUsers(r) || !isEnding(r.LocalNode()) && len(slices.DeleteFunc(r.Nodes(), isEnding)) > 0 {
+	if !pb.cfg.Local.MayHaveUsers(r) {
+		return nil
+	}
+	hasOtherNodes := len(slices.DeleteFunc(r.Nodes(), isEnding)) > 0
+	if hasOtherNodes && !isEnding(r.LocalNode()) {
 		return nil
 	}
 	if err := removeAnyExport(ctx, r, pb.cfg.Exporters[r.Params.Protocol]); err != nil { // a target claims its zvol

@@ -143,7 +143,8 @@ func (pb *Publisher) recordFingerprint(ctx context.Context, p *pool.Pool, parent
 	}
 	old, recorded := record.ReadFingerprint(parent)
 	isRequired := pb.cfg.ManagedKey && old != fingerprint
-	if isRequired || recorded && old != fingerprint {
+	isOutdated := recorded && old != fingerprint
+	if isRequired || isOutdated {
 		changes = append(changes, record.FingerprintSetting(fingerprint))
 	}
 	if changes == nil {

@@ -129,13 +129,15 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 	if err != nil {
 		return nil, err
 	}
-	if p.ImportState().Role.IsCopied() && rec.Params.Kind() == volume.Filesystem && rec.FilesystemID == "" && len(rec.Publications) == 0 {
+	lacksFilesystemID := rec.Params.Kind() == volume.Filesystem && rec.FilesystemID == ""
+	if p.ImportState().Role.IsCopied() && lacksFilesystemID && len(rec.Publications) == 0 {
 		rec.FilesystemID = volume.NewUUID() // no node has a file handle yet
 		learned = append(learned, record.FilesystemIDSetting(rec.FilesystemID, rec.UUID))
 	}
 	// An interrupted `zfs set` can have stored the publication without its mark, or without sync=always.
 	mark := rec.LocalWriterSettings(wanted)
-	if rec.Publications[node.Name] != wanted || len(mark) > 0 || wanted.WhyNetwork != "" && len(syncSettings(rec, wanted)) > 0 {
+	lacksSync := wanted.WhyNetwork != "" && len(syncSettings(rec, wanted)) > 0
+	if rec.Publications[node.Name] != wanted || len(mark) > 0 || lacksSync {
 		setting, err := wanted.Setting(node.Name)
 		if err != nil {
 			return nil, err

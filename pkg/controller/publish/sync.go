@@ -18,7 +18,9 @@ import (
 // succeeds, so fsync(2) would hide the loss. NFS clients do repeat their writes (RFC 8881, section 18.3.4),
 // and the pod of a local or ephemeral volume ends with this host.
 func syncSettings(r *record.Volume, publication record.Publication) []zfs.Setting {
-	if r.Params.Kind() != volume.Disk || r.Params.Ephemeral || publication.IsReadOnly() || publication.IsLocal() {
+	isLastingDisk := r.Params.Kind() == volume.Disk && !r.Params.Ephemeral
+	isNetworkWriter := !publication.IsReadOnly() && !publication.IsLocal()
+	if !isLastingDisk || !isNetworkWriter {
 		return nil
 	}
 	value, _ := r.Dataset.Value("sync")

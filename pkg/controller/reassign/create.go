@@ -37,10 +37,12 @@ func (g *Registry) Create(ctx context.Context, req provision.CreateRequest, orde
 	if err != nil {
 		return volume.Volume{}, err
 	}
-	switch c := order.Take; {
+	c := order.Take
+	isOwnEmptyVolume := c != nil && c.IsNamed(req.Name) && c.Assignment.From == ""
+	switch {
 	case !order.IsChecked:
 		return volume.Volume{}, fault.New(fault.Precondition, "parameter rebind needs the Kubernetes API: set --kubeconfig, or upgrade the router")
-	case c == nil || c.IsNamed(req.Name) && c.Assignment.From == "":
+	case c == nil || isOwnEmptyVolume:
 		return g.createEmpty(ctx, w, order)
 	}
 	v, err := g.rebind(ctx, w, order)

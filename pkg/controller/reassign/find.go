@@ -117,7 +117,10 @@ func parse(p *pool.Pool, d zfs.Dataset) (*record.Volume, Candidate) {
 	id, isValid := p.VolumeOf(d.Name)
 	r, isOurs := record.Read(id, d)
 	isLive := d.Name == p.Dataset(id.Component)
-	if !isValid || !isOurs || r.Params.Ephemeral || !isLive && r.Trash == nil {
+	if !isValid || !isOurs || r.Params.Ephemeral {
+		return nil, Candidate{}
+	}
+	if isInTrash := r.Trash != nil; !isLive && !isInTrash {
 		return nil, Candidate{}
 	}
 	c := CandidateOf(r)

@@ -72,7 +72,9 @@ func (g *Registry) withLocked(ctx context.Context, what string, c Candidate, to 
 			return pool.WrapParentError(p, err, "read %s", c.Dataset)
 		}
 		r, now := parse(p, d)
-		if r == nil || now.UUID != c.UUID || now.Owner != c.Owner || now.Assignment.Cluster != c.Assignment.Cluster {
+		isSameVolume := r != nil && now.UUID == c.UUID
+		hasSameClaim := now.Owner == c.Owner && now.Assignment.Cluster == c.Assignment.Cluster
+		if !isSameVolume || !hasSameClaim {
 			return changedError(c.Owner)
 		}
 		if err := cmp.Or(r.Err, r.PolicyErr, g.pools.CheckUniqueUUID(ctx, r)); err != nil {

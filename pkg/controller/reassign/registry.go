@@ -127,7 +127,8 @@ func (c Candidate) IsRestoredFrom(uuid string) bool {
 func (c Candidate) AssignmentFor(cluster, name string) record.Assignment {
 	t := record.Assignment{Cluster: cluster, Former: c.Assignment.Cluster, First: c.Assignment.FirstFor(cluster), From: c.Place, Time: c.Time, Turn: c.Assignment.Turn}
 	isBoundByHand := c.Assignment.From == record.InBackup && c.Assignment.Turn == 0 && !c.Restored.Last.IsZero()
-	if c.IsNamed(name) || c.Place == record.InPool && c.Assignment.IsWaiting && !isBoundByHand {
+	isWaitingInPool := c.Place == record.InPool && c.Assignment.IsWaiting && !isBoundByHand
+	if c.IsNamed(name) || isWaitingInPool {
 		t.From, t.Time = c.Assignment.From, c.Assignment.Time
 	}
 	return t

@@ -88,7 +88,8 @@ func (rc *Reclaimer) remove(ctx context.Context, p *pool.Pool, r *record.Volume)
 	if err := rc.makeIdle(ctx, p, r); err != nil {
 		return err
 	}
-	if keep, known := r.Retention(); keep > 0 || !known || r.HasOpenImport() {
+	keep, isRetentionKnown := r.Retention()
+	if goesToTrash := keep > 0 || !isRetentionKnown || r.HasOpenImport(); goesToTrash {
 		return rc.destroyer.RemoveDataset(ctx, p, r, rc.bin.Put)
 	}
 	return rc.guard.WithRoom(ctx, func() error { return rc.destroyer.RemoveDataset(ctx, p, r, rc.destroyer.DestroyOrHide) }, room.NeedsBytes(p, 0))

@@ -20,7 +20,8 @@ const (
 // isArriving reports whether `zpool import` is still running for a pool. A reconcile must wait
 // for that command, which would otherwise mount the volumes on top of the driver's mounts.
 func (rc *Reconciler) isArriving(ctx context.Context, p *pool.Pool, st pool.ImportState) bool {
-	if !st.Unserved || st.IsAbsent() || st.Drained || p.Err() == nil {
+	isWaitingForService := st.Unserved && !st.IsAbsent() && !st.Drained
+	if !isWaitingForService || p.Err() == nil {
 		return false
 	}
 	mounting, err := rc.cfg.Host.IsMounting(ctx)
@@ -39,7 +40,9 @@ func (rc *Reconciler) moveState(ctx context.Context, p *pool.Pool) string {
 // so that its exports can be removed.
 func (rc *Reconciler) isAway(ctx context.Context, p *pool.Pool) (away, stale bool) {
 	st := p.Locate()
-	return st.IsAbsent() || st.Drained || rc.isArriving(ctx, p, st), st.Refusal != nil || st.IsAbsent() && time.Since(st.Since) >= rc.cfg.StaleAfter
+	away = st.IsAbsent() || st.Drained || rc.isArriving(ctx, p, st)
+	isLongAbsent := st.IsAbsent() && time.Since(st.Since) >= rc.cfg.StaleAfter
+	return away, st.Refusal != nil || isLongAbsent
 }
 
 // recordRestored records which of the running protocols had their exports restored by a reconcile.

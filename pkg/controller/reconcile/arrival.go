@@ -43,7 +43,8 @@ func (rc *Reconciler) restoreVolumes(ctx context.Context, early *earlyTargets, b
 	}
 	group.Go(func() error {
 		err := rc.unlockAndExport(ctx, p, early.others(records), state)
-		if early.finish(ctx); err == nil {
+		early.finish(ctx)
+		if err == nil {
 			rc.openGates(ctx, p, before, running, records, state)
 			rc.recordRestored(ctx, p, before, running, records, state)
 		}

@@ -88,7 +88,11 @@ func (e *earlyTargets) start(ctx context.Context, d zfs.Dataset, exporters map[s
 		return false
 	}
 	r, ours := e.p.ReadChild(d)
-	if !ours || r.Err != nil || exporters[r.Params.Protocol] == nil || len(r.NetworkNodes()) == 0 || r.IsEncrypted() {
+	if !ours || r.Err != nil {
+		return false
+	}
+	needsTarget := exporters[r.Params.Protocol] != nil && len(r.NetworkNodes()) > 0
+	if !needsTarget || r.IsEncrypted() {
 		return false
 	}
 	e.mu.Lock()

@@ -50,7 +50,9 @@ func (rc *Reconciler) refreshKeys(ctx context.Context, cached map[string]zfs.Key
 	for _, r := range encrypted {
 		name, exported := r.Dataset.Name, state.before[r.Params.Protocol].ByUUID[r.ExportID]
 		key, listed := keys[name]
-		if _, mounted := mounts[name]; listed && (mounted || exported.Complete && exported.Source == r.ZvolLink()) {
+		_, isMounted := mounts[name]
+		isExported := exported.Complete && exported.Source == r.ZvolLink()
+		if listed && (isMounted || isExported) {
 			keys[name] = zfs.KeyState{Root: key.Root, Loaded: true}
 		} else {
 			unused = append(unused, name)

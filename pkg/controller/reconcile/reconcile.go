@@ -134,7 +134,8 @@ func (rc *Reconciler) reconcilePool(ctx context.Context, p *pool.Pool, state *pa
 	}
 	rc.heartbeat.Beat()
 	datasets, err := rc.restorePool(ctx, p, before, state)
-	if state.recordPool(p, datasets.Volumes, err); err != nil {
+	state.recordPool(p, datasets.Volumes, err)
+	if err != nil {
 		return
 	}
 	p.Index.Preload(p.Layout, datasets)
@@ -259,7 +260,8 @@ func (rc *Reconciler) reconcileVolume(ctx context.Context, r *record.Volume, mou
 		if e == nil {
 			return nil
 		}
-		if mounted && where == p.MountpointOf(r) || !r.WantsKey() {
+		isMountedInPlace := mounted && where == p.MountpointOf(r)
+		if isMountedInPlace || !r.WantsKey() {
 			return rc.publisher.EnsureExport(ctx, p, r, e)
 		}
 		return rc.publisher.MountAndExport(ctx, p, r, e)

@@ -41,11 +41,7 @@ func (rc *Reconciler) removeStray(ctx context.Context, state *pass, known map[st
 		}
 		for _, st := range list {
 			table.ByUUID[st.UUID] = st
-			rec := known[st.UUID]
-			// Skip the export if its volume is published, is damaged, or might be in a pool that could
-			// not be read. reconcileVolume updates the exports of published volumes.
-			if rc.pools.Publications().Has(st.UUID) || rec == nil && !allRead && !rc.isRefused(ctx, st) ||
-				rec != nil && (rec.Err != nil || len(rec.Publications) > 0) {
+			if rc.mustKeepExport(ctx, st, known[st.UUID], allRead) {
 				continue
 			}
 			entry := rc.cfg.Log.WithFields(logrus.Fields{"protocol": protocol, "uuid": st.UUID})
@@ -62,6 +58,20 @@ func (rc *Reconciler) removeStray(ctx context.Context, state *pass, known map[st
 		}
 		state.after[protocol] = table
 	}
+}
+
+// mustKeepExport reports whether a volume may still need an export. rec is nil if no pool has listed that volume.
+// reconcileVolume updates the exports of published volumes.
+func (rc *Reconciler) mustKeepExport(ctx context.Context, st export.Status, rec *record.Volume, allRead bool) bool {
+	if rc.pools.Publications().Has(st.UUID) {
+		return true
+	}
+	if rec == nil {
+		mayBeInUnreadPool := !allRead && !rc.isRefused(ctx, st)
+		return mayBeInUnreadPool
+	}
+	isDamaged, isPublished := rec.Err != nil, len(rec.Publications) > 0
+	return isDamaged || isPublished
 }
 
 // isRefused reports whether an export certainly serves a pool whose import is refused.

@@ -53,7 +53,8 @@ func (c Choice) Lists(uuid string) bool {
 
 // Replacing returns c with a further replaced volume. If the list is full, that volume stays a rival.
 func (c Choice) Replacing(uuid string, number uint64) Choice {
-	if !volume.ValidUUID(uuid) || len(c.Replaces) >= maxReplaced && !c.Lists(uuid) {
+	hasRoom := len(c.Replaces) < maxReplaced || c.Lists(uuid)
+	if !volume.ValidUUID(uuid) || !hasRoom {
 		return c
 	}
 	replaces := map[string]uint64{}

@@ -33,8 +33,13 @@ func IsUnused(d zfs.Dataset) bool {
 // Copies, restores, received volumes and adopted volumes are never new.
 func (r *Volume) IsNewDisk() bool {
 	_, isKnown := StoredContent(r.Dataset)
-	return isKnown && IsUnused(r.Dataset) && len(r.Publications) == 0 && r.Source == (Source{}) &&
-		ReadRestored(r.Dataset).Backup == "" && r.Dataset.Bytes("logicalreferenced") <= maxNewBytes
+	if wasNeverPublished := isKnown && IsUnused(r.Dataset) && len(r.Publications) == 0; !wasNeverPublished {
+		return false
+	}
+	if wasCreatedEmpty := r.Source == (Source{}) && ReadRestored(r.Dataset).Backup == ""; !wasCreatedEmpty {
+		return false
+	}
+	return r.Dataset.Bytes("logicalreferenced") <= maxNewBytes
 }
 
 // HasUsedSource reports whether the volume was created from a source that might have had a

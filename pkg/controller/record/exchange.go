@@ -66,7 +66,8 @@ func (r *Volume) IsWaitingCopy() bool {
 // IsWaitingFor reports whether the volume is a waiting copy for live. A rebind changes live's ID, but not its UUID.
 func (r *Volume) IsWaitingFor(live *Volume) bool {
 	s := r.Substitute()
-	return r.ID.Pool == live.ID.Pool && r.IsWaitingCopy() && (s.ID == live.ID.Component || s.For == live.UUID)
+	namesLive := s.ID == live.ID.Component || s.For == live.UUID
+	return r.ID.Pool == live.ID.Pool && r.IsWaitingCopy() && namesLive
 }
 
 // IsUnusedSinceExchange reports whether an exchange has given the volume its ID, and no node has had it since.

@@ -66,7 +66,8 @@ func (r *Volume) HasHadPolicy() bool {
 // MayRebind reports whether the volume has rebind, or has a damaged policy that mentions it.
 func (r *Volume) MayRebind() bool {
 	raw, _ := r.Dataset.Own(volume.PropPolicy)
-	return r.Policy.Rebind || r.PolicyErr != nil && strings.Contains(raw, class.ParamRebind)
+	mayHaveHadIt := r.PolicyErr != nil && strings.Contains(raw, class.ParamRebind)
+	return r.Policy.Rebind || mayHaveHadIt
 }
 
 // backupMark is the value of volume.PropBackup.

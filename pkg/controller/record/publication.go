@@ -78,14 +78,20 @@ func (r *Volume) CheckPublication(node string, wanted Publication) error {
 			continue
 		}
 		have := r.Publications[other]
-		if !have.Mode.MultiNode() || !wanted.Mode.MultiNode() || have.IsLocal() || wanted.IsLocal() {
+		bothShare := have.Mode.MultiNode() && wanted.Mode.MultiNode()
+		isEitherLocal := have.IsLocal() || wanted.IsLocal()
+		if !bothShare || isEitherLocal {
 			return fault.New(fault.Precondition, "volume %s is published to node %s (%s): unpublish it there first", r.ID, other, have.Mode)
 		}
-		if !wanted.IsReadOnly() && !have.IsReadOnly() && (wanted.Mode == volume.MultiNodeSingleWriter || have.Mode == volume.MultiNodeSingleWriter) {
+		bothWrite := !wanted.IsReadOnly() && !have.IsReadOnly()
+		allowsOneWriter := wanted.Mode == volume.MultiNodeSingleWriter || have.Mode == volume.MultiNodeSingleWriter
+		if bothWrite && allowsOneWriter {
 			return fault.New(fault.Precondition, "volume %s is published to node %s for writing (%s): publish it read-only, or unpublish it there first", r.ID, other, have.Mode)
 		}
 		// A disk filesystem cannot be shared while any node writes to it.
-		if r.Params.Kind() == volume.Disk && (wanted.Type == volume.Mount || have.Type == volume.Mount) && !(wanted.IsReadOnly() && have.IsReadOnly()) {
+		isMountedDisk := r.Params.Kind() == volume.Disk && (wanted.Type == volume.Mount || have.Type == volume.Mount)
+		hasWriter := !wanted.IsReadOnly() || !have.IsReadOnly()
+		if isMountedDisk && hasWriter {
 			return fault.New(fault.Precondition, "volume %s is published to node %s: nodes can share a filesystem over %s only if all of them use it read-only", r.ID, other, r.Params.Protocol)
 		}
 	}

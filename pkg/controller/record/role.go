@@ -82,7 +82,8 @@ func (l Lineage) Supersedes(other Lineage) bool {
 
 // Rivals reports whether two copies were promoted independently to the same generation.
 func (l Lineage) Rivals(other Lineage) bool {
-	return l.Generation == other.Generation && l.Promotion != other.Promotion && l.Promotion != "" && other.Promotion != ""
+	bothWerePromoted := l.Promotion != "" && other.Promotion != ""
+	return bothWerePromoted && l.Generation == other.Generation && l.Promotion != other.Promotion
 }
 
 // With returns the lineage with the GUID of a ZFS pool added.

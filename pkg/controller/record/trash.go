@@ -38,7 +38,10 @@ func ReadTrashMark(d zfs.Dataset) *TrashMark {
 
 // IsGuarded reports whether a claim may need this deleted volume. A backup makes no difference, because it can lack
 // the last writes.
-func (r *Volume) IsGuarded() bool { return r.MayRebind() || r.Trash != nil && r.Trash.IsClaimed }
+func (r *Volume) IsGuarded() bool {
+	isClaimed := r.Trash != nil && r.Trash.IsClaimed
+	return r.MayRebind() || isClaimed
+}
 
 // ImportSnapshot is the short name of the safety snapshot of an import.
 const ImportSnapshot = "tarn-import"

@@ -54,7 +54,8 @@ func (r Rule) IsDue(last, now time.Time) bool {
 func (r Rule) Keep(times []time.Time) []bool {
 	keep := make([]bool, len(times))
 	for i := range keep {
-		keep[i] = r.IsZero() || len(times)-i <= max(r.Last, 1)
+		isAmongLast := len(times)-i <= max(r.Last, 1)
+		keep[i] = r.IsZero() || isAmongLast
 	}
 	for _, p := range r.periods() {
 		seen := map[int64]bool{}

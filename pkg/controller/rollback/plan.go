@@ -181,7 +181,8 @@ func findTarget(id volume.ID, entries []report.SnapshotEntry, name string) (int,
 		if o := e.VolumeSnapshot; o.Name != "" {
 			names = append(names, o.Name, o.Namespace+"/"+o.Name)
 		}
-		isNamed := slices.Contains(names, name) || e.Kind == report.KindTarn && (e.ID == name || e.Name == volume.NameComponent(name))
+		isNamedAsInCSI := e.Kind == report.KindTarn && (e.ID == name || e.Name == volume.NameComponent(name))
+		isNamed := slices.Contains(names, name) || isNamedAsInCSI
 		if isNamed && e.IsRestorable() {
 			at, matches = i, append(matches, "@"+e.Name)
 		}

@@ -52,8 +52,9 @@ type result struct {
 }
 
 func (last result) isDue(r *record.Volume, now time.Time) bool {
-	return last.uuid != r.UUID || last.rule != r.Policy.Snapshots || last.rule.IsDue(last.at, now) ||
-		last.err != nil && now.Sub(last.at).Abs() >= retryInterval
+	hasChanged := last.uuid != r.UUID || last.rule != r.Policy.Snapshots
+	needsRetry := last.err != nil && now.Sub(last.at).Abs() >= retryInterval
+	return hasChanged || last.rule.IsDue(last.at, now) || needsRetry
 }
 
 // New returns a Scheduler.
@@ -83,7 +84,9 @@ func (s *Scheduler) Check(ctx context.Context, p *pool.Pool, now time.Time) {
 	before, after := s.resultsOf(p), map[string]result{}
 	var due []*record.Volume
 	for _, r := range scheduled(p) {
-		if after[r.Dataset.Name] = before[r.Dataset.Name]; before[r.Dataset.Name].isDue(r, now) {
+		last := before[r.Dataset.Name]
+		after[r.Dataset.Name] = last
+		if last.isDue(r, now) {
 			due = append(due, r)
 		}
 	}

@@ -49,7 +49,12 @@ func groupTimeline(timeline []zfs.Dataset) map[string]series {
 // needsSnapshot reports whether the period lacks a snapshot, and the volume differs from the last one. Even
 // a deletion writes metadata. ZFS omits the open transaction group, so that counts for the next period.
 func (s *series) needsSnapshot(now time.Time) bool {
-	return len(s.times) == 0 || s.rule.IsDue(s.times[len(s.times)-1], now) && s.writtenBytes+s.Bytes("written") > 0
+	if len(s.times) == 0 {
+		return true
+	}
+	isNewPeriod := s.rule.IsDue(s.times[len(s.times)-1], now)
+	hasChanged := s.writtenBytes+s.Bytes("written") > 0
+	return isNewPeriod && hasChanged
 }
 
 func (s *series) snapshotAt(t time.Time) string { return s.Name + "@" + record.ScheduledName(t) }

@@ -81,8 +81,11 @@ func (s *Store) destroyOrHideSnapshot(ctx context.Context, p *pool.Pool, snap *r
 		err = s.cfg.ZFS.Destroy(ctx, snap.Dataset.Name)
 	}
 	// On a full pool, a backup may be reading this snapshot.
-	if current := s.CurrentVolume(snap.ID); errors.Is(err, zfs.ErrBusy) && p.HasJob(current) && p.InterruptJobs(ctx, current, "the deletion of its snapshot") == nil {
-		err = s.cfg.ZFS.Destroy(ctx, snap.Dataset.Name)
+	current := s.CurrentVolume(snap.ID)
+	if mayBeReadByJob := errors.Is(err, zfs.ErrBusy) && p.HasJob(current); mayBeReadByJob {
+		if failure := p.InterruptJobs(ctx, current, "the deletion of its snapshot"); failure == nil {
+			err = s.cfg.ZFS.Destroy(ctx, snap.Dataset.Name)
+		}
 	}
 	if errors.Is(err, zfs.ErrDependents) {
 		err = s.hideSnapshot(ctx, p, snap)

@@ -83,13 +83,16 @@ func (c *call) consider(ctx context.Context, p *pool.Pool, name string) error {
 		return pool.WrapError(err, "read %s", name)
 	}
 	j, err := readJournal(d)
-	switch isMigrated := p != nil && j != nil && j.GUID == c.GUID; {
-	case err != nil, c.GUID != "" && c.GUID != guidOf(d) && !isMigrated:
+	isMigrated := p != nil && j != nil && j.GUID == c.GUID
+	isOtherDataset := c.GUID != "" && c.GUID != guidOf(d) && !isMigrated
+	switch {
+	case err != nil || isOtherDataset:
 		return err
 	case c.dataset.Name != "":
 		return refusal("both %s and %s exist: keep only the parent of the live data in importFrom", c.dataset.Name, name)
 	}
-	if c.dataset, c.journal, c.pool = d, j, p; p == nil && !c.isOriginal() {
+	c.dataset, c.journal, c.pool = d, j, p
+	if p == nil && !c.isOriginal() {
 		c.journal = nil
 	}
 	return nil
