@@ -95,7 +95,9 @@ func (s *Service) Forget(ctx context.Context, req ForgetRequest, progress Progre
 // givesUp reports whether the request also removes unreadable receipts, and data without a receipt. These can belong
 // to any volume and time, so it takes --damaged without a filter for volumes or times.
 func (req ForgetRequest) givesUp() bool {
-	return req.Damaged && len(req.Names) == 0 && req.Namespace == "" && req.Before.IsZero() && !req.Expired
+	filtersVolumes := len(req.Names) > 0 || req.Namespace != ""
+	filtersTimes := !req.Before.IsZero() || req.Expired
+	return req.Damaged && !filtersVolumes && !filtersTimes
 }
 
 func (r *Result) warnOfRemoval(count int, what string) {
@@ -120,7 +122,11 @@ func (t *targetState) checkForget(c catalog.View, req ForgetRequest) error {
 func (r *Result) selectRemovable(v catalog.View, req ForgetRequest) (list []catalog.Series, _ error) {
 	isUpkeep := len(req.Names) == 0 && req.Namespace == ""
 	isKept := func(s catalog.Series) bool {
-		return !v.IsNamed(req.Selection, s) && !v.MayRemove(s) && !(isUpkeep && v.IsCaretaker())
+		if v.IsNamed(req.Selection, s) || v.MayRemove(s) {
+			return false
+		}
+		maintainsAll := isUpkeep && v.IsCaretaker()
+		return !maintainsAll
 	}
 	for _, part := range req.Parts() {
 		all := v.Select(part)
@@ -161,8 +167,20 @@ func (req ForgetRequest) choose(v catalog.View, series catalog.Series) catalog.S
 	if req.Expired {
 		list = v.Expired(series)
 	}
-	return slices.DeleteFunc(list, func(e catalog.Entry) bool {
-		isSpared := req.keepsLastCopies() && v.IsLastCopy(series, e)
-		return isSpared || req.Damaged && !e.Damaged || !req.Before.IsZero() && !e.Time.Before(req.Before) || req.Apply && !slices.Contains(req.Confirmed, e.ID())
-	})
+	return slices.DeleteFunc(list, func(e catalog.Entry) bool { return req.keeps(v, series, e) })
+}
+
+// keeps reports whether a backup of a selected volume stays.
+func (req ForgetRequest) keeps(v catalog.View, series catalog.Series, e catalog.Entry) bool {
+	if req.keepsLastCopies() && v.IsLastCopy(series, e) {
+		return true
+	}
+	if req.Damaged && !e.Damaged {
+		return true
+	}
+	if isTooNew := !req.Before.IsZero() && !e.Time.Before(req.Before); isTooNew {
+		return true
+	}
+	isUnconfirmed := req.Apply && !slices.Contains(req.Confirmed, e.ID())
+	return isUnconfirmed
 }

@@ -47,7 +47,9 @@ type RestoreRequest struct {
 
 // CheckClaims refuses a request that would give several claims one name or one directory.
 func (req RestoreRequest) CheckClaims(count int) error {
-	if count > 1 && (req.To != "" || req.As != "" && (!strings.HasSuffix(req.As, "/") || req.Namespace == "")) {
+	mapsNamespace := strings.HasSuffix(req.As, "/") && req.Namespace != ""
+	namesOneClaim := req.As != "" && !mapsNamespace
+	if count > 1 && (req.To != "" || namesOneClaim) {
 		return fault.New(fault.Invalid, "%d claims are selected: name one, or combine --namespace with --as NAMESPACE/", count)
 	}
 	return nil
@@ -75,7 +77,8 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 		return r, err
 	}
 	// The restore continues, but may miss a claim or its newest backup.
-	if r.fail(c.CheckComplete()); len(r.Failures) == 0 {
+	r.fail(c.CheckComplete())
+	if len(r.Failures) == 0 {
 		r.warn(c.Damage())
 	}
 	claims := catalog.ByClaim(c.Restorable(req.Selection))
@@ -165,15 +168,18 @@ func (r *Result) choose(v catalog.View, claims [][]catalog.Series, req RestoreRe
 	newest := map[string]time.Time{}
 	for _, rivals := range claims {
 		series, err := v.Choose(req.Selection, rivals, req.At)
-		if r.fail(err); err != nil {
+		if err != nil {
+			r.fail(err)
 			continue
 		}
 		series, err = r.continued(series, req)
-		if r.fail(err); err != nil {
+		if err != nil {
+			r.fail(err)
 			continue
 		}
 		b, err := r.newestOf(series, req.Incomplete || req.Salvages)
-		if r.fail(err); err != nil {
+		if err != nil {
+			r.fail(err)
 			continue
 		}
 		if b.Use.LacksFiles {
@@ -182,14 +188,17 @@ func (r *Result) choose(v catalog.View, claims [][]catalog.Series, req RestoreRe
 		if s := v.Standing(series); s != reassign.Own && s != reassign.Earlier {
 			b.Use.IsImported = true // the copy inherits this
 		}
-		if list = append(list, b); b.Time.After(newest[b.Owner.Namespace]) {
+		list = append(list, b)
+		if b.Time.After(newest[b.Owner.Namespace]) {
 			newest[b.Owner.Namespace] = b.Time
 		}
 		if v.Standing(series).IsUncertain() && !v.IsNamed(req.Selection, series) {
 			r.warn(fmt.Sprintf("%s is restored from %s, which another host has backed up", b.Label(), lineage.Describe(v.Candidate(series, req.At))))
 		}
 		for _, other := range rivals {
-			if o := other.Until(req.At).Newest(); o.UUID != "" && o.UUID != b.UUID && v.Standing(series) == reassign.Earlier && v.InstallationOf(other) != v.InstallationOf(series) {
+			o := other.Until(req.At).Newest()
+			isOtherVolume := o.UUID != "" && o.UUID != b.UUID
+			if isOtherVolume && v.Standing(series) == reassign.Earlier && v.InstallationOf(other) != v.InstallationOf(series) {
 				r.warn(fmt.Sprintf("%s is restored from %s instead of %s", b.Label(), lineage.Describe(v.Candidate(series, req.At)), lineage.Describe(v.Candidate(other, req.At))))
 			}
 		}
@@ -211,7 +220,8 @@ func (req RestoreRequest) isRepeatable() bool {
 }
 
 func (s *Service) readAttempts(ctx context.Context, req *RestoreRequest) (err error) {
-	if req.IsByName = len(req.Names) > 0; s.restore != nil && req.makesCopies() {
+	req.IsByName = len(req.Names) > 0
+	if s.restore != nil && req.makesCopies() {
 		req.Attempts, err = s.restore.Attempts(ctx)
 	}
 	return err

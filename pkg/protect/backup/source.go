@@ -20,9 +20,11 @@ func (s *Service) DoubtAboutSource(ctx context.Context, scope Scope, v *record.V
 	list, err := s.List(ctx, scope, func(admin.Progress) {})
 	isSource := func(b Row) bool {
 		hasSameData := b.ID == restored.Backup || b.Data == v.Choice().Source
-		return b.UUID == restored.Predecessors[0] && hasSameData && !b.Damaged && !b.Suspect
+		isSound := !b.Damaged && !b.Suspect
+		return b.UUID == restored.Predecessors[0] && hasSameData && isSound
 	}
-	switch list.fail(err); {
+	list.fail(err)
+	switch {
 	case slices.ContainsFunc(list.Backups, isSource):
 		return ""
 	case len(list.Failures) > 0:

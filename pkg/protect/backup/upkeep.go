@@ -56,7 +56,8 @@ func (u *upkeep) run(ctx context.Context) error {
 		if c, err = u.verify(ctx, t, subset, silently); err != nil {
 			return err
 		}
-		if u.needsPrune = !t.AppendOnly; c.Damage() != "" {
+		u.needsPrune = !t.AppendOnly
+		if c.Damage() != "" {
 			t.isStale.Store(true)
 		}
 	}
@@ -126,7 +127,8 @@ func (s *Service) expire(ctx context.Context, t *targetState) {
 	if len(t.queue.Volumes()) == 0 || t.AppendOnly {
 		err = t.Expire(ctx, slices.Collect(maps.Keys(t.unexpired)))
 	}
-	if t.set(&t.expiryErr, t.expiry.problem(err, s.cfg.Now()), s.cfg.Log); err == nil {
+	t.set(&t.expiryErr, t.expiry.problem(err, s.cfg.Now()), s.cfg.Log)
+	if err == nil {
 		clear(t.unexpired)
 	}
 }

@@ -28,7 +28,8 @@ func newAsker(cluster string, list Volumes) (a asker) {
 
 // owns reports whether the asker has chosen a volume. One without a known cluster counts if it is from the asker's pools.
 func (a asker) owns(c reassign.Candidate) bool {
-	isOnlyInRepository := c.Place == record.InBackup && c.Backup.Loss == "" || c.Place == record.Lost
+	isOnlyBackup := c.Place == record.InBackup && c.Backup.Loss == ""
+	isOnlyInRepository := isOnlyBackup || c.Place == record.Lost
 	if isCommand := len(a.clusters) == 0; isCommand || c.Choice.Cluster == "" {
 		return !isOnlyInRepository || c.Backup.Standing == reassign.Own
 	}
@@ -50,7 +51,8 @@ func (a asker) maySucceed(next, old reassign.Candidate) bool {
 	isSameCluster := old.Choice.Cluster == "" || old.Choice.Cluster == next.Choice.Cluster
 	// A rebuild would have recovered a volume that is still in a pool, so the other cluster has only copied it.
 	isOnlyCopied := IsAtHand(old) && !IsAtHand(next)
-	return isSameCluster || slices.Contains(next.Choice.Continues, old.Choice.Cluster) && !isOnlyCopied
+	continuesCluster := slices.Contains(next.Choice.Continues, old.Choice.Cluster) && !isOnlyCopied
+	return isSameCluster || continuesCluster
 }
 
 // IsOwn reports whether a cluster has chosen one of the volumes, or has recovered it.

@@ -43,19 +43,28 @@ func (s *search) decision() lineage.Decision { return lineage.Decide(s.all(), s.
 // choice. The claim waits for them, because only that user knows whether they are meant to replace its data.
 func (s *search) importsSince(last reassign.Candidate) lineage.Volumes {
 	return s.local.Only(func(c reassign.Candidate) bool {
-		return c.Place == record.InPool && c.Restored.IsUnused && c.Restored.IsImported && !c.IsRestoredFrom(last.UUID) && !last.Choice.Lists(c.UUID)
+		isUnusedImport := c.Place == record.InPool && c.Restored.IsUnused && c.Restored.IsImported
+		hasOtherData := !c.IsRestoredFrom(last.UUID)
+		isNew := !last.Choice.Lists(c.UUID)
+		return isUnusedImport && hasOtherData && isNew
 	})
 }
 
 // copyOr returns an unused copy of c's newest backup if a pool has one, and otherwise c. A rebind finds its own restore
 // in this way.
 func (s *search) copyOr(c reassign.Candidate) reassign.Candidate {
-	needsUser := c.Backup.Lacks != "" || c.Backup.Suspicion != "" || c.Backup.Standing.IsUncertain() && c.Choice.Cluster != s.cluster
-	if c.Place != record.InBackup || needsUser && s.wanted == "" {
+	if c.Place != record.InBackup {
+		return c
+	}
+	mayBeForeign := c.Backup.Standing.IsUncertain() && c.Choice.Cluster != s.cluster
+	needsUser := c.Backup.Lacks != "" || c.Backup.Suspicion != "" || mayBeForeign
+	if needsUser && s.wanted == "" {
 		return c
 	}
 	copies := lineage.Merge(s.all()).Only(func(copied reassign.Candidate) bool {
-		hasNewest := copied.Choice.Source == c.Backup.Data && c.Backup.Data != "" || !copied.Restored.CopyOf.Before(cmp.Or(c.Backup.Changed, c.Time))
+		hasSameData := c.Backup.Data != "" && copied.Choice.Source == c.Backup.Data
+		isAfterLastChange := !copied.Restored.CopyOf.Before(cmp.Or(c.Backup.Changed, c.Time))
+		hasNewest := hasSameData || isAfterLastChange
 		return copied.Place == record.InPool && standsInFor(copied, c.UUID) && hasNewest
 	})
 	// A user repeats a restore if the first copy has been written on the host, or has another encryption.
@@ -91,8 +100,11 @@ func (s *search) named() lineage.Volumes {
 	// A restored volume has a new UUID, but an annotation that stays in git still names the old one. The restored
 	// volume therefore stands in for it, or each new claim would go back to the old backup.
 	wanted := input.Word(s.wanted)
-	if last := s.decision().Last; len(last) == 1 && !s.isInherited && lineage.HasData(last[0]) && slices.Index(last[0].Restored.Predecessors, wanted) == 0 && isCopy(last[0]) {
-		return last
+	if last := s.decision().Last; len(last) == 1 && !s.isInherited {
+		isRestoredFromWanted := slices.Index(last[0].Restored.Predecessors, wanted) == 0 && isCopy(last[0])
+		if isRestoredFromWanted && lineage.HasData(last[0]) {
+			return last
+		}
 	}
 	if len(exact) == 0 { // an administrator may have restored it from another installation
 		return s.local.Only(func(c reassign.Candidate) bool {

@@ -111,7 +111,9 @@ func (s *search) seen(chosen *reassign.Candidate) (seen record.Choice) {
 		seen = seen.Replacing(c.UUID, c.Choice.Number)
 	}
 	for _, c := range all {
-		isSource := chosen != nil && (c.UUID == chosen.UUID || chosen.Restored.IsUnused && chosen.IsRestoredFrom(c.UUID))
+		isChosen := chosen != nil && c.UUID == chosen.UUID
+		isOriginal := chosen != nil && chosen.Restored.IsUnused && chosen.IsRestoredFrom(c.UUID)
+		isSource := isChosen || isOriginal
 		if isSource || all.IsOwn(c, s.cluster) {
 			seen = seen.Continuing(c.Choice.Cluster).Continuing(c.Choice.Continues...)
 		}
@@ -154,12 +156,18 @@ func (s *search) choose(ctx context.Context) (*reassign.Candidate, error) {
 // accepted even if a repository has not answered, so that an outage of the backups does not block claims. A restored
 // copy without a proven use is then accepted only with an annotation, because the repository may have newer data.
 func (s *search) needsNoMore(c *reassign.Candidate) bool {
-	return c != nil && lineage.IsAtHand(*c) && (s.unsearched == nil || s.wanted != "" && s.wantedOrigin() == "" || !mayBeUnused(*c))
+	if c == nil || !lineage.IsAtHand(*c) {
+		return false
+	}
+	hasSearchedAll := s.unsearched == nil
+	namesVolume := s.wanted != "" && s.wantedOrigin() == ""
+	return hasSearchedAll || namesVolume || !mayBeUnused(*c)
 }
 
 // mayBeUnused is also true for the copies of version 0.4.0, which have no mark.
 func mayBeUnused(c reassign.Candidate) bool {
-	return c.Restored.Backup != "" && c.Choice.Number == 0 && !c.Choice.IsInformed && c.Restored.Last.IsZero()
+	wasNeverChosen := c.Choice.Number == 0 && !c.Choice.IsInformed
+	return c.Restored.Backup != "" && wasNeverChosen && c.Restored.Last.IsZero()
 }
 
 // checkEmpty returns the reason why the claim must not start empty. lost is its last volume, or nil.

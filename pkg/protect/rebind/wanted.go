@@ -64,7 +64,8 @@ func (s *search) checkLeftover(chosen *reassign.Candidate) error {
 		}
 	}
 	last := s.decision().Last.Only(lineage.HasData)
-	changesNothing := len(last) == 0 || len(last) == 1 && chosen != nil && s.copyOr(last[0]).UUID == chosen.UUID
+	choosesLast := len(last) == 1 && chosen != nil && s.copyOr(last[0]).UUID == chosen.UUID
+	changesNothing := len(last) == 0 || choosesLast
 	if !s.isFromManifest || first == "" || changesNothing {
 		return nil
 	}

@@ -53,7 +53,10 @@ func (r *run) dropStaleBookmarks(ctx context.Context) error {
 // Other backups need no search of the history, because restic reads a whole image, and compares the times of all files.
 func (r *run) trustsReportedChanges(it *item) bool {
 	hasSegments := it.Volume.DatasetKind() == volume.Disk && r.Target.UsesSegments
-	return it.bookmark.Name != "" && (!it.mayDiffer() || hasSegments || it.Volume.HasHadLocalWriter())
+	if it.bookmark.Name == "" {
+		return false
+	}
+	return !it.mayDiffer() || hasSegments || it.Volume.HasHadLocalWriter()
 }
 
 // provenGroup returns the transaction group up to which the volume is known to descend from its bookmark. An idle volume

@@ -263,8 +263,10 @@ func (r *run) confirm(ctx context.Context) {
 	}
 	err, times := r.Target.Save(ctx, receipt), map[*record.Volume]time.Time{}
 	for _, it := range r.unconfirmed {
-		if it.Err = errors.Join(it.Err, err); err == nil {
-			if it.Backup = &it.draft; it.draft.IsComplete() {
+		it.Err = errors.Join(it.Err, err)
+		if err == nil {
+			it.Backup = &it.draft
+			if it.draft.IsComplete() {
 				times[it.Volume] = it.draft.Time
 			}
 			if it.awaitsBookmark {

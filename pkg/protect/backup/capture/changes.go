@@ -58,7 +58,8 @@ func (it *item) mayDiffer() bool {
 	last := it.series.Sound().Newest()
 	mayBeTorn := last.Kind() == volume.Filesystem && last.Frozen == catalog.Span{}
 	mayBeForeign := last.Transfer == nil // version 0.4.0 could read another zvol through a stale link
-	return bytes != "0" || !isMarked || guid != last.GUID || mayBeTorn || mayBeForeign
+	isUnwritten := bytes == "0" && isMarked && guid == last.GUID
+	return !isUnwritten || mayBeTorn || mayBeForeign
 }
 
 // frozen returns the span of time within which a backup's snapshot froze the files. That instant lies between the

@@ -32,7 +32,8 @@ func (r *run) describe(it *item, now time.Time) error {
 		it.draft.DataBytes, it.draft.Audits = v.SizeBytes, it.series.Audits(now)
 	}
 	it.draft.FullRead = it.series.LastFullRead()
-	it.needsRead = it.series.IsFullReadDue(now) || it.series.Sound().Newest().HasSegments() && !r.Target.UsesSegments
+	changesFormat := it.series.Sound().Newest().HasSegments() && !r.Target.UsesSegments
+	it.needsRead = it.series.IsFullReadDue(now) || changesFormat
 	for _, name := range catalog.Properties {
 		if value, ok := it.state.Stored(name); ok {
 			it.draft.Properties[name] = value
@@ -57,7 +58,9 @@ func (r *run) describe(it *item, now time.Time) error {
 func isSyncUnchosen(v *record.Volume, state zfs.Dataset) bool {
 	value, _ := state.Value("sync")
 	_, isOwn := v.Dataset.Own("sync")
-	return v.DatasetKind() == volume.Disk && (!isOwn && value == "standard" || v.Policy.LocalAccess && class.HasAutomaticSync(v.Dataset))
+	isDefault := !isOwn && value == "standard"
+	followsWriter := v.Policy.LocalAccess && class.HasAutomaticSync(v.Dataset)
+	return v.DatasetKind() == volume.Disk && (isDefault || followsWriter)
 }
 
 // allocatedBytes omits the overhead of raidz, which another pool may not have.

@@ -43,7 +43,8 @@ func (r *run) readAsJob(ctx context.Context, it *item, snapshot string) (err err
 		if _, s.volume, err = r.Pools.Load(ctx, v.ID, pool.OnlyUsable); err == nil {
 			s.snapshot, err = r.ZFS.Lookup(ctx, snapshot)
 		}
-		if errors.Is(err, zfs.ErrNotExist) || err == nil && s.volume.UUID != v.UUID {
+		isReplaced := err == nil && s.volume.UUID != v.UUID
+		if errors.Is(err, zfs.ErrNotExist) || isReplaced {
 			err = errGone
 		}
 		if err == nil && s.volume.Policy.Backup != r.Target.Name {
@@ -123,7 +124,8 @@ func (r *run) saveDevice(ctx context.Context, it *item, snapshot string, device 
 		}.Save(ctx)
 		if err == nil {
 			isCleanAudit := b.Audits.Last.Equal(b.Time) && !b.Audits.HasRecentMismatch(b.Time)
-			if !it.mayDiffer() && b.IsComplete() && (isCleanAudit || b.Segments.IsIncremental) {
+			continuesPrevious := isCleanAudit || b.Segments.IsIncremental
+			if !it.mayDiffer() && b.IsComplete() && continuesPrevious {
 				b.SameAs = it.series.Sound().Newest().Content()
 			}
 			b.FullRead = b.Segments.FullRead

@@ -53,7 +53,8 @@ func (r *run) save(ctx context.Context, it *item, snapshot string, conclude func
 }
 
 func (r *run) accept(it *item, err error, conclude func(error) error) {
-	if it.Err = conclude(err); err == nil {
+	it.Err = conclude(err)
+	if err == nil {
 		it.draft.Uploaded = r.Now().UTC()
 		r.unconfirmed = append(r.unconfirmed, it)
 	}

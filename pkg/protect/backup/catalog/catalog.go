@@ -58,7 +58,8 @@ func newCatalog(contents Contents, acceptsLoss bool) *Catalog {
 	c := &Catalog{Contents: contents, series: map[string]Series{}, origins: findOrigins(contents.Receipts), removing: map[string]bool{}, replaced: map[string]bool{}}
 	receipts := slices.Sorted(maps.Keys(c.Receipts))
 	for _, r := range c.Receipts {
-		if maps.Copy(c.removing, setOf(r.Removing)); r.Verification != nil {
+		maps.Copy(c.removing, setOf(r.Removing))
+		if r.Verification != nil {
 			maps.Copy(c.replaced, setOf(r.Verification.Replaces))
 		}
 	}
@@ -74,7 +75,10 @@ func newCatalog(contents Contents, acceptsLoss bool) *Catalog {
 				if tags := c.Data[b.Data]; tags != nil {
 					b.Segments = segmentsOf(tags)
 				}
-				seen[b.ID()], c.series[b.UUID] = true, append(c.series[b.UUID], Entry{Backup: b, Damaged: damaged[b.Data] && !acceptsLoss || c.Data[b.Data] == nil})
+				isCorrupt := damaged[b.Data] && !acceptsLoss
+				isGone := c.Data[b.Data] == nil
+				seen[b.ID()] = true
+				c.series[b.UUID] = append(c.series[b.UUID], Entry{Backup: b, Damaged: isCorrupt || isGone})
 			}
 		}
 	}
@@ -91,7 +95,8 @@ func newCatalog(contents Contents, acceptsLoss bool) *Catalog {
 
 func (c *Catalog) addVerification(id string, v Verification) {
 	all := &c.Verification
-	if all.Replaces = append(all.Replaces, id); c.replaced[id] {
+	all.Replaces = append(all.Replaces, id)
+	if c.replaced[id] {
 		return
 	}
 	if v.Serial > all.Serial {

@@ -32,8 +32,11 @@ const (
 // cluster of its original. Version 0.4.0 did not record that, so its copies count only if the original is known to
 // have had another cluster. clusters has the clusters of all volumes by UUID.
 func (b Backup) ownCluster(clusters map[string]map[string]bool) string {
-	if b.Parent == "" && len(b.Predecessors) > 0 && (clusters[b.Predecessors[0]] == nil || clusters[b.Predecessors[0]][b.Cluster]) {
-		return ""
+	if isOldCopy := b.Parent == "" && len(b.Predecessors) > 0; isOldCopy {
+		ofOriginal := clusters[b.Predecessors[0]]
+		if mayBeInherited := ofOriginal == nil || ofOriginal[b.Cluster]; mayBeInherited {
+			return ""
+		}
 	}
 	return b.assignment().OwnCluster()
 }

@@ -14,8 +14,10 @@ func (s Series) Expired() []Entry {
 	incomplete := slices.DeleteFunc(s.beyondRule(), func(e Entry) bool { return e.IsComplete() })
 	last := s.lastBeforePromotion()
 	return slices.DeleteFunc(append(complete.beyondRule(), incomplete...), func(e Entry) bool {
-		isInGrace := last.Generation < s.Newest().Generation && e.ID() == last.ID() && s.Newest().Time.Sub(e.Time) < promotionGrace
-		return isInGrace || e.Time.Equal(s.Newest().Keeps)
+		isLastBeforePromotion := last.Generation < s.Newest().Generation && e.ID() == last.ID()
+		isInGrace := isLastBeforePromotion && s.Newest().Time.Sub(e.Time) < promotionGrace
+		isKeptByNewest := e.Time.Equal(s.Newest().Keeps)
+		return isInGrace || isKeptByNewest
 	})
 }
 
@@ -36,7 +38,10 @@ func (s Series) beyondRule() (expired []Entry) {
 	}
 	keep, followsKept := s.Newest().Policy.BackupRule().Keep(times), false
 	for _, e := range s {
-		isKept := len(keep) == 0 || keep[0] || e.Damaged && followsKept
+		// keep starts with the verdict on e, or on the next undamaged backup if e is damaged.
+		hasNoUndamagedSuccessor := len(keep) == 0
+		hasKeptPredecessor := e.Damaged && followsKept
+		isKept := hasNoUndamagedSuccessor || keep[0] || hasKeptPredecessor
 		if !e.Damaged {
 			keep, followsKept = keep[1:], isKept
 		}
@@ -90,7 +95,9 @@ const maxRun = 7 * 24 * time.Hour
 func (c *Catalog) Abandoned(now time.Time) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.Data)), func(id string) bool {
 		uuid, serial := originOf(c.Data[id])
-		return len(c.Unreadable) > 0 || len(c.series[uuid]) > 0 || serial > now.Add(-maxRun).UnixMilli()
+		mayHaveBackup := len(c.Unreadable) > 0 || len(c.series[uuid]) > 0
+		mayGetReceipt := serial > now.Add(-maxRun).UnixMilli()
+		return mayHaveBackup || mayGetReceipt
 	})
 }
 
@@ -99,20 +106,33 @@ func (c *Catalog) releaseData(plan *Removal, removed, givenUp map[string]bool, i
 	remaining, isNamed, isNeeded := map[string]Series{}, map[string]bool{}, map[string]bool{}
 	for uuid, s := range c.series {
 		for _, e := range s {
-			if isNamed[e.Data] = true; !removed[e.ID()] {
+			isNamed[e.Data] = true
+			if !removed[e.ID()] {
 				remaining[uuid], isNeeded[e.Data] = append(remaining[uuid], e), true
 			}
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.Data)) {
 		uuid, serial := originOf(c.Data[id])
-		switch rest := remaining[uuid]; {
-		case isNeeded[id]:
-		case !isNamed[id] && c.lacksData(rest): // `restic copy` and `restic tag` give the data another ID
-		case !isNamed[id] && isForDamage && len(rest) == 0 && c.lacksData(c.series[uuid]): // it is then the volume's only data
-		case serial < rest.Undamaged().Newest().Serial:
+		if isNeeded[id] {
+			continue
+		}
+		rest := remaining[uuid]
+		losesAllBackups := len(rest) == 0 && len(c.series[uuid]) > 0
+		// `restic copy` and `restic tag` give the data another ID.
+		if mayBeRenamed := !isNamed[id] && c.lacksData(rest); mayBeRenamed {
+			continue
+		}
+		givesUpLastBackup := isForDamage && len(rest) == 0
+		if isOnlyData := !isNamed[id] && givesUpLastBackup && c.lacksData(c.series[uuid]); isOnlyData {
+			continue
+		}
+		if hasLaterBackup := serial < rest.Undamaged().Newest().Serial; hasLaterBackup {
 			plan.OlderData = append(plan.OlderData, id)
-		case isNamed[id], givenUp[id], c.removing[id], len(rest) == 0 && len(c.series[uuid]) > 0:
+			continue
+		}
+		isRequested := isNamed[id] || givenUp[id] || c.removing[id]
+		if isRequested || losesAllBackups {
 			plan.LastData = append(plan.LastData, id)
 		}
 	}
@@ -138,7 +158,8 @@ func (c *Catalog) replaceReceipts(plan *Removal, isRemoved func(Backup) bool) {
 			plan.Receipts = append(plan.Receipts, id)
 			continue
 		}
-		if slices.ContainsFunc(r.Backups, isRemoved) || slices.Contains(c.Verification.Damaged, id) || c.replaced[id] {
+		isDamaged := slices.Contains(c.Verification.Damaged, id)
+		if slices.ContainsFunc(r.Backups, isRemoved) || isDamaged || c.replaced[id] {
 			stale = append(stale, id)
 			continue
 		}

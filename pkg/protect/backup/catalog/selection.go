@@ -43,13 +43,19 @@ func (s Selection) Parts() (parts []Selection) {
 
 // Matches reports whether a volume is selected. Within a namespace, the name of a claim is enough.
 func (s Selection) Matches(id, uuid string, o volume.Owner) bool {
-	if pool, _, _ := strings.Cut(id, "/"); slices.Contains(s.ExceptPools, pool) || len(s.OnlyPools) > 0 && !slices.Contains(s.OnlyPools, pool) {
+	pool, _, _ := strings.Cut(id, "/")
+	isInOtherPool := len(s.OnlyPools) > 0 && !slices.Contains(s.OnlyPools, pool)
+	if slices.Contains(s.ExceptPools, pool) || isInOtherPool {
+		return false
+	}
+	if isInOtherNamespace := s.Namespace != "" && s.Namespace != o.Namespace; isInOtherNamespace {
 		return false
 	}
 	isNamed := func(name string) bool {
-		return record.RefersTo(name, id, uuid, "", o) || s.Namespace != "" && name == o.Claim
+		isClaimName := s.Namespace != "" && name == o.Claim
+		return record.RefersTo(name, id, uuid, "", o) || isClaimName
 	}
-	return (s.Namespace == "" || s.Namespace == o.Namespace) && (len(s.Names) == 0 || slices.ContainsFunc(s.Names, isNamed))
+	return len(s.Names) == 0 || slices.ContainsFunc(s.Names, isNamed)
 }
 
 func (s Selection) String() string {
@@ -73,7 +79,9 @@ func (v View) Restorable(sel Selection) []Series {
 	list := v.Select(sel)
 	for _, name := range sel.Names {
 		r := v.LastChoice(input.Word(name), time.Time{})
-		if borrowed := v.Borrowed(r); r.Source != "" && len(v.series[r.UUID]) == 0 && len(borrowed) > 0 && v.isSelected(sel, borrowed) {
+		borrowed := v.Borrowed(r)
+		isCopyWithoutBackup := r.Source != "" && len(v.series[r.UUID]) == 0
+		if isCopyWithoutBackup && len(borrowed) > 0 && v.isSelected(sel, borrowed) {
 			list = append(list, borrowed)
 		}
 	}
@@ -82,10 +90,16 @@ func (v View) Restorable(sel Selection) []Series {
 
 func (v View) isSelected(sel Selection, s Series) bool {
 	b := s.Newest()
-	if !sel.Matches(b.Volume, b.UUID, b.Owner) || sel.IsConfined && v.Standing(s).IsUncertain() {
+	if !sel.Matches(b.Volume, b.UUID, b.Owner) {
 		return false
 	}
-	return v.IsNamed(sel, s) || sel.Installation == "" && v.Standing(s) != reassign.Foreign
+	if sel.IsConfined && v.Standing(s).IsUncertain() {
+		return false
+	}
+	if v.IsNamed(sel, s) {
+		return true
+	}
+	return sel.Installation == "" && v.Standing(s) != reassign.Foreign
 }
 
 // Choose finds the volume that had a claim's data at a time, and returns its backups up to that time. rivals has

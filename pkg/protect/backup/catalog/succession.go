@@ -88,7 +88,13 @@ func (c *Catalog) isContinued(o *origin) bool {
 // hasRival reports whether an origin was alive together with a cluster for which counts is true.
 func (c *Catalog) hasRival(o *origin, counts func(cluster string) bool) bool {
 	for r := range c.rivalries {
-		if c.AreRivals(r.Witness, r.Other) && (c.byCluster[r.Witness] == o && counts(r.Other) || c.byCluster[r.Other] == o && counts(r.Witness)) {
+		if !c.AreRivals(r.Witness, r.Other) {
+			continue
+		}
+		if c.byCluster[r.Witness] == o && counts(r.Other) {
+			return true
+		}
+		if c.byCluster[r.Other] == o && counts(r.Witness) {
 			return true
 		}
 	}

@@ -56,8 +56,12 @@ func (v View) Standing(s Series) reassign.Standing {
 	o := v.origins[s[0].UUID]
 	name := cmp.Or(s.installation(), o.name())
 	isOurName := name != "" && name == v.Installation
-	switch isOwn := slices.Contains(v.own, o); {
-	case isOwn && (s.installation() == "" || isOurName), isOurName && v.reliesOnName(o):
+	isOwn := slices.Contains(v.own, o)
+	hasNoOtherName := s.installation() == "" || isOurName
+	switch {
+	case isOwn && hasNoOtherName:
+		return reassign.Own
+	case isOurName && v.reliesOnName(o):
 		return reassign.Own
 	case v.IsForeign(s):
 		return reassign.Foreign
@@ -86,7 +90,8 @@ func (v View) continues(o *origin) bool {
 
 // reliesOnName reports whether only the name can connect an origin with the reader, because neither has a cluster.
 func (v View) reliesOnName(o *origin) bool {
-	return !v.reader.HasPools || !v.reader.hasCluster() && len(o.clusters) == 0
+	neitherHasCluster := !v.reader.hasCluster() && len(o.clusters) == 0
+	return !v.reader.HasPools || neitherHasCluster
 }
 
 // isShared reports whether the repository has more than one other installation that the reader could be the rebuild of.
@@ -115,9 +120,15 @@ func (v View) isShared(hasOurName bool) bool {
 // enough, because the other cluster may be alive, and has not canceled it yet. A caretaker has no backups of its own, so
 // it means the repository's only installation.
 func (v View) MayRemove(s Series) bool {
-	o, standing := v.origins[s[0].UUID], v.Standing(s)
-	isInherited := v.continues(o) && o.names[v.Installation]
-	return standing == reassign.Own || standing == reassign.Earlier && (isInherited || v.IsCaretaker())
+	switch v.Standing(s) {
+	case reassign.Own:
+		return true
+	case reassign.Earlier:
+		o := v.origins[s[0].UUID]
+		isInherited := v.continues(o) && o.names[v.Installation]
+		return isInherited || v.IsCaretaker()
+	}
+	return false
 }
 
 // IsCaretaker reports whether the reader has neither pools nor a name, and so can maintain any installation.
@@ -131,11 +142,18 @@ func (v View) IsNamed(sel Selection, s Series) bool {
 	if sel.IsConfined {
 		return false
 	}
-	return slices.Contains(sel.Names, s[0].UUID) || sel.Installation == AllInstallations || sel.Installation != "" && v.belongsTo(s, sel.Installation)
+	if slices.Contains(sel.Names, s[0].UUID) || sel.Installation == AllInstallations {
+		return true
+	}
+	return sel.Installation != "" && v.belongsTo(s, sel.Installation)
 }
 
 func (c *Catalog) belongsTo(s Series, installation string) bool {
-	return c.InstallationOf(s) == installation || s.installation() == "" && c.origins[s[0].UUID].clusters[installation]
+	if c.InstallationOf(s) == installation {
+		return true
+	}
+	isUnnamed := s.installation() == ""
+	return isUnnamed && c.origins[s[0].UUID].clusters[installation]
 }
 
 func (v View) isForeignData(tags []string) bool {

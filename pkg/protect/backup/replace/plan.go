@@ -174,13 +174,16 @@ func (s Service) plan(ctx context.Context, req Request, confirmed []Item, progre
 		if i := slices.IndexFunc(confirmed, func(it Item) bool { return it.Volume == id }); i >= 0 {
 			agreed = &confirmed[i]
 		}
-		if agreed != nil && agreed.State == Skipped || slices.Contains(req.Skipped, id) {
+		wasSkipped := agreed != nil && agreed.State == Skipped
+		if wasSkipped || slices.Contains(req.Skipped, id) {
 			jobs = append(jobs, &job{Item: Item{Volume: id, State: Skipped}})
 			continue
 		}
 		j, err := s.planOne(ctx, req, id, agreed, listings, progress)
-		if err == nil && confirmed != nil && (agreed == nil || agreed.subject() != j.subject()) {
-			err = ErrChanged
+		if err == nil && confirmed != nil {
+			if isAsAgreed := agreed != nil && agreed.subject() == j.subject(); !isAsAgreed {
+				err = ErrChanged
+			}
 		}
 		if err != nil {
 			failures = errors.Join(failures, fmt.Errorf("cannot replace %s: %w", j.Label(), err))
@@ -292,7 +295,8 @@ func (s Service) findCopy(ctx context.Context, p *pool.Pool, j *job, req Request
 	hasIncompleteCopy := slices.ContainsFunc(listings[p.Name], func(r *record.Volume) bool {
 		return r.IsWaitingCopy() && r.MissingFiles() != "" && r.Substitute().Selection == mark.Selection
 	})
-	isRepetition := mark.Selection == req.selection() || hasIncompleteCopy && mark.Selection+" "+incompleteFlag == req.selection()
+	onlyAddsIncomplete := hasIncompleteCopy && mark.Selection+" "+incompleteFlag == req.selection()
+	isRepetition := mark.Selection == req.selection() || onlyAddsIncomplete
 	switch {
 	case len(copies) > 1:
 		return fault.New(fault.Precondition, "%d copies are waiting to replace it: add --cancel first", len(copies))

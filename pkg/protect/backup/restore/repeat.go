@@ -39,8 +39,12 @@ func (h *Host) identify(ctx context.Context, req *provision.FillRequest, b catal
 	for n := range maxCopies {
 		owner.Volume = copyName(b, owner, n, o.Salvage != nil)
 		req.Name, req.Owner = owner.Volume, owner
-		if v, isIntact, err := h.Inspect(ctx, req.ID()); err != nil || v == nil || isIntact && v.Params.Encrypted == req.Params.Encrypted {
+		v, isIntact, err := h.Inspect(ctx, req.ID())
+		if err != nil || v == nil {
 			return v, err
+		}
+		if isAsRequested := isIntact && v.Params.Encrypted == req.Params.Encrypted; isAsRequested {
+			return v, nil
 		}
 	}
 	return nil, fault.New(fault.Exists, "claim %s has %d copies of this backup: delete some, or name another claim with --as", owner, maxCopies)
@@ -51,8 +55,15 @@ func (h *Host) findOriginal(ctx context.Context, id volume.ID, b catalog.Backup,
 	if err != nil || v == nil {
 		return nil, err
 	}
-	if record.ReadRestored(v.Dataset).Backup == b.ID() && (isIntact || o.KeepsWritten || isGrownAndUnused(v)) || v.UUID == b.UUID && (isIntact || o.Resumes) {
-		return v, nil
+	if isFromBackup := record.ReadRestored(v.Dataset).Backup == b.ID(); isFromBackup {
+		if isIntact || o.KeepsWritten || isGrownAndUnused(v) {
+			return v, nil
+		}
+	}
+	if isOriginal := v.UUID == b.UUID; isOriginal {
+		if isIntact || o.Resumes {
+			return v, nil
+		}
 	}
 	return nil, fault.New(fault.Exists, "volume %s exists, and a restore never overwrites it: name another claim with --as", v.ID)
 }
@@ -131,7 +142,8 @@ func (h *Host) markUnwritten(ctx context.Context, p *pool.Pool, v *record.Volume
 		}
 		return h.ZFS.Bookmark(ctx, snapshots[0], record.RestoredBookmark)
 	})
-	if release(snapshots...); err != nil {
+	release(snapshots...)
+	if err != nil {
 		h.Pools.Log(v.ID).WithError(err).Warn("cannot create the bookmark of a restored volume")
 	}
 }

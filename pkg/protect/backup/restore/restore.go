@@ -121,7 +121,8 @@ func (h *Host) Restore(ctx context.Context, t *target.Target, b catalog.Backup, 
 	if err != nil {
 		return nil, false, pool.WrapParentError(p, err, "read pool %q", p.Name)
 	}
-	req.Params.Encrypted = req.Params.Encrypted || b.Encrypted && parent.EncryptionRoot() == ""
+	wouldLoseEncryption := b.Encrypted && parent.EncryptionRoot() == ""
+	req.Params.Encrypted = req.Params.Encrypted || wouldLoseEncryption
 	if o.Check != nil {
 		if err := o.Check(req.Params); err != nil {
 			return nil, false, err
@@ -131,7 +132,8 @@ func (h *Host) Restore(ctx context.Context, t *target.Target, b catalog.Backup, 
 	if v, err := h.identify(ctx, &req, b, o); v != nil || err != nil {
 		return v, false, err
 	}
-	if req.Policy = b.Policy; !o.IsUnprotected {
+	req.Policy = b.Policy
+	if !o.IsUnprotected {
 		req.Policy.Backup = t.Name // this host may have another name for the repository
 	}
 	if err := h.addProperties(parent, &req, b, o); err != nil {

@@ -46,7 +46,8 @@ func (s *Space) Reserve(ctx context.Context, p *pool.Pool) (id string, release f
 	s.inUse.Store(id, nil)
 	return id, func(names ...string) {
 		err := s.destroy(context.WithoutCancel(ctx), p, names)
-		if s.inUse.Delete(id); err != nil {
+		s.inUse.Delete(id)
+		if err != nil {
 			s.swept.Delete(p)
 			s.Log.WithError(err).WithField("pool", p.Name).Debug("temporary datasets remain for the sweep")
 		}

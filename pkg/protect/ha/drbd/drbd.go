@@ -143,7 +143,8 @@ func (r Resource) IsRedundant() bool {
 
 // IsPeerCurrent is like IsRedundant, but also true for a primary that has lost a disk of its own.
 func (r Resource) IsPeerCurrent() bool {
-	return r.IsRedundant() || r.IsPromoted() && r.IsConnected() && r.PeerDisk() == UpToDate
+	writesToPeer := r.IsPromoted() && r.IsConnected() && r.PeerDisk() == UpToDate
+	return r.IsRedundant() || writesToPeer
 }
 
 // OutOfSyncBytes returns the amount of data that differs between the hosts.

@@ -118,8 +118,9 @@ func (h Handler) checkCluster(ctx context.Context, r drbd.Resource) (pacemaker.S
 	if !isStale && r.IsPromoted() && !peer.IsOff() {
 		isStale, silence = h.Pacemaker.IsStaleAt(ctx, h.Peer, h.Self)
 	}
+	isFrozenPrimary := r.IsPromoted() && r.IsSuspended()
 	switch {
-	case isStale && r.IsPromoted() && r.IsSuspended() && !s.IsStale(h.Peer):
+	case isStale && isFrozenPrimary && !s.IsStale(h.Peer):
 		return s, finalError{ErrReplaced}
 	case isStale:
 		return s, finalError{fmt.Errorf("the copy on %s has missed writes of %s", h.Self, h.Peer)}
@@ -147,8 +148,12 @@ func (h Handler) requestFencing(ctx context.Context) error {
 		return nil
 	}
 	s, err := h.Pacemaker.Status(ctx)
-	if err != nil || !s.HasQuorum() || s.IsStale(h.Self) || !s.Node(h.Peer).Unclean || s.Options.Maintenance {
+	if err != nil {
 		return err
+	}
+	mayFence := s.HasQuorum() && !s.IsStale(h.Self) && !s.Options.Maintenance
+	if !mayFence || !s.Node(h.Peer).Unclean {
+		return nil
 	}
 	return h.Pacemaker.Fence(ctx, h.Peer)
 }

@@ -31,11 +31,17 @@ func (w *Claims) observe(c kube.Claim, before claim) {
 		now.component = volume.NameComponent(c.VolumeName)
 	}
 	w.claims[key] = now
-	switch n, hasNote := w.notes[key]; {
-	case before.UID == now.UID && before.hasVolume && now.annotation != "" && now.annotation != before.annotation:
+	n, hasNote := w.notes[key]
+	wasBound := before.UID == now.UID && before.hasVolume
+	isNewAnnotation := now.annotation != "" && now.annotation != before.annotation
+	isStillAnnotated := n.From == now.UID && n.Value == now.annotation
+	isAboutToUse := n.To == now.UID && !now.hasVolume
+	isNextClaim := n.From != now.UID && n.To == "" && !now.hasVolume
+	switch {
+	case wasBound && isNewAnnotation:
 		w.setNote(kube.Note{Claim: key, From: now.UID, Value: now.annotation, Time: time.Now()})
-	case !hasNote, n.From == now.UID && n.Value == now.annotation, n.To == now.UID && !now.hasVolume:
-	case n.From != now.UID && n.To == "" && !now.hasVolume && time.Since(n.Time) < noteLifetime:
+	case !hasNote || isStillAnnotated || isAboutToUse:
+	case isNextClaim && time.Since(n.Time) < noteLifetime:
 		n.To = now.UID
 		w.setNote(n)
 	default: // the annotation is removed, or the next claim has used it
