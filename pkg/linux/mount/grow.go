@@ -33,7 +33,9 @@ func (f *Filesystems) Grow(ctx context.Context, device, mountPath string, probed
 	if mounts := MountsAt(table, mountPath); len(mounts) > 0 {
 		top = mounts[len(mounts)-1]
 	}
-	if major, minor, ok := f.number(device); !ok || top.Target == "" || top.Major != major || top.Minor != minor {
+	major, minor, ok := f.number(device)
+	isSameDevice := ok && top.Major == major && top.Minor == minor
+	if top.Target == "" || !isSameDevice {
 		return false, fault.New(fault.Precondition, "%s is not mounted at %s, so it cannot be grown", device, mountPath)
 	}
 	if top.ReadOnly() {

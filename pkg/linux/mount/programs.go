@@ -22,7 +22,8 @@ func isInstalled(program string) bool {
 
 // runMount runs the node's mount(8), or calls mount(2) if a necessary program is missing.
 func (m *Mounter) runMount(ctx context.Context, source, target, fsType string, options, sensitiveOptions []string) error {
-	if !isInstalled("mount") || volume.IsNFSFilesystem(fsType) && !isInstalled("mount.nfs") {
+	hasPrograms := isInstalled("mount") && (!volume.IsNFSFilesystem(fsType) || isInstalled("mount.nfs"))
+	if !hasPrograms {
 		return direct.New(m.run).Mount(ctx, source, target, fsType, options, sensitiveOptions)
 	}
 	args, _ := mountutils.MakeMountArgsSensitive(source, target, fsType, options, sensitiveOptions)

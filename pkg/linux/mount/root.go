@@ -38,7 +38,9 @@ func initRoot(root *os.File, uid, gid, mode uint32) error {
 	if err := unix.Fstat(int(root.Fd()), &st); err != nil {
 		return err
 	}
-	knownOwner := st.Uid == 0 && st.Gid == 0 || st.Uid == uid && st.Gid == gid
+	isOwnedByRoot := st.Uid == 0 && st.Gid == 0
+	hasWantedOwner := st.Uid == uid && st.Gid == gid
+	knownOwner := isOwnedByRoot || hasWantedOwner
 	if !knownOwner || st.Mode&0o7777 != mkfsRootMode {
 		return nil
 	}

@@ -62,7 +62,8 @@ func (m *Mounter) unmountOne(ctx context.Context, top Info, count int) error {
 	if gone, tableErr := m.hasFewerMounts(ctx, top.Target, count); tableErr != nil || gone {
 		return tableErr
 	}
-	if err != nil && volume.IsNFSFilesystem(top.FSType) && ctx.Err() == nil && !isBusy(err) {
+	mayForce := volume.IsNFSFilesystem(top.FSType) && ctx.Err() == nil
+	if err != nil && !isBusy(err) && mayForce {
 		err = m.runUnmount(ctx, top.Target, true)
 		if gone, tableErr := m.hasFewerMounts(ctx, top.Target, count); tableErr != nil || gone {
 			return tableErr

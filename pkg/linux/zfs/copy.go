@@ -126,7 +126,8 @@ const resumeToken = "receive_resume_token"
 // started with the snapshot, the key and the properties that are requested now.
 func (c *Client) canResume(ctx context.Context, part, source Dataset, s Spec) (bool, error) {
 	for name, p := range part.properties {
-		if p.Source == "local" && name != "volsize" && name != "refreservation" && name != "keylocation" && !s.has(name) {
+		isSetByCopy := name == "volsize" || name == "refreservation" || name == "keylocation"
+		if isUnwanted := p.Source == "local" && !isSetByCopy && !s.has(name); isUnwanted {
 			return false, nil
 		}
 	}

@@ -42,7 +42,11 @@ func (c *Client) isEmptyFilesystem(ctx context.Context, d Dataset) (empty bool, 
 // the directory .zfs, which ZFS lists with snapdir=visible.
 func isEmptyRoot(dir string) (bool, error) {
 	entries, err := os.ReadDir(dir)
-	return err == nil && (len(entries) == 0 || len(entries) == 1 && entries[0].Name() == ".zfs"), err
+	if err != nil {
+		return false, err
+	}
+	hasOnlySnapshots := len(entries) == 1 && entries[0].Name() == ".zfs"
+	return len(entries) == 0 || hasOnlySnapshots, nil
 }
 
 // probePrefix is the name prefix of the temporary zvol that BlankBytes creates for

@@ -90,7 +90,8 @@ func (c *Client) MountAndShare(ctx context.Context, dataset string) error {
 		_, err = c.zfs(ctx, []string{"mount", dataset}, dataset)
 	}
 	overNFS, _ := d.Value("sharenfs")
-	if overSMB, _ := d.Value("sharesmb"); err != nil || overNFS == "off" && overSMB == "off" {
+	overSMB, _ := d.Value("sharesmb")
+	if isShared := overNFS != "off" || overSMB != "off"; err != nil || !isShared {
 		return err
 	}
 	if _, err = c.zfs(ctx, []string{"share", dataset}, dataset); strings.Contains(run.Stderr(err), "already shared") {

@@ -27,7 +27,8 @@ func (r *Releaser) dropClientState(dir string, alive []netip.Addr) error {
 		return err
 	}
 	return r.eachClientOf(dir, func(client string, addr netip.Addr, file string) error {
-		mayUseOthers := slices.Contains(alive, addr) || slices.Contains(alive, netip.IPv4Unspecified()) && usesSeveralFilesystems(client)
+		hasUnknownClients := slices.Contains(alive, netip.IPv4Unspecified())
+		mayUseOthers := slices.Contains(alive, addr) || (hasUnknownClients && usesSeveralFilesystems(client))
 		if mayUseOthers && !hasLapsed(client) {
 			return openFileError(addr, file)
 		}

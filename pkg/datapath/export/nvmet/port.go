@@ -105,8 +105,9 @@ func (c call) ensureLinks(nqn string, portals []netip.AddrPort) error {
 		}
 		for _, p := range ports {
 			isWanted := p.isOurs && slices.Contains(portals, p.portal)
-			// A removal visits every port, to complete an interrupted removal.
-			if len(portals) == 0 || !isWanted && slices.Contains(linked, p) {
+			isRemoval := len(portals) == 0 // it visits every port, to complete an interrupted removal
+			isStale := !isWanted && slices.Contains(linked, p)
+			if isRemoval || isStale {
 				if err := c.unlink(p, nqn); err != nil {
 					return err
 				}

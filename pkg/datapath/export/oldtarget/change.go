@@ -38,7 +38,8 @@ func (k Kernel) checkOnlyServes(d Disk, backstore string) error {
 	luns, err := k.below(path.Dir(d.group()), "tpgt_", "lun", "lun_")
 	for _, lun := range luns {
 		links, failure := k.List(lun, configfs.Link, "")
-		if err = errors.Join(err, failure); len(links) > 0 && links[0].Target != backstore {
+		err = errors.Join(err, failure)
+		if len(links) > 0 && links[0].Target != backstore {
 			return fault.New(fault.Precondition, "the old target %s now serves another disk", d.Target())
 		}
 	}
@@ -78,7 +79,8 @@ func (k Kernel) Attach(d Disk, device, node string) error {
 	if backstore == "" {
 		backstore, err = k.freePlace(d.Backstore)
 	}
-	if d.Backstore = backstore; err != nil {
+	d.Backstore = backstore
+	if err != nil {
 		return err
 	}
 	if err := k.createBackstore(d, device, node); err != nil {
@@ -125,7 +127,9 @@ func (k Kernel) createBackstore(d Disk, device, node string) error {
 	}
 	source, sourceErr := k.Read(d.Backstore + "/udev_path")
 	enabled, err := k.Read(d.Backstore + "/enable")
-	if err := errors.Join(sourceErr, err); err != nil || source != device && (source != "" || enabled == "1") {
+	isBlank := source == "" && enabled != "1"
+	hasOtherDevice := source != device && !isBlank
+	if err := errors.Join(sourceErr, err); err != nil || hasOtherDevice {
 		return cmp.Or(err, fault.New(fault.Precondition, "the old backstore %s now has another device", path.Base(d.Backstore)))
 	}
 	for _, s := range [][2]string{{"control", "udev_path=" + node}, {"udev_path", device}, {"wwn/vpd_unit_serial", d.Serial}, {"enable", "1"}} {
