@@ -98,12 +98,13 @@ func (m Machine) hostIDs() (ids []string) {
 
 func (m Machine) selectHosts(b Bundle, from string) (selected []machines.Secrets, _ error) {
 	own, saved := m.hostIDs(), slices.Sorted(maps.Keys(b.Hosts))
+	isOneToOne := len(saved) == 1 && own != nil
 	switch {
 	case from != "" && !slices.Contains(saved, from):
 		return nil, fmt.Errorf("--from is %q: use one of %q", from, saved)
 	case from != "":
 		own = []string{from}
-	case len(saved) == 1 && own != nil && (saved[0] == "" || own[0] == ""):
+	case isOneToOne && (saved[0] == "" || own[0] == ""):
 		own = saved // one side has no list of hosts, and so no names
 	}
 	for _, id := range saved {
@@ -134,7 +135,7 @@ func (m Machine) restoreMaster(ctx context.Context, text string) error {
 		return m.createFile(place, []byte(text+"\n"))
 	case bytes.Equal(present, saved):
 		m.printf(unchanged, place)
-	case m.isPod() && m.cfg.HasPools() && !m.cfg.HasMovablePools() || m.isPod() && len(m.cfg.Hosts) == 1 && m.cfg.Hosts[0].InCluster:
+	case m.isOnlyController():
 		// The only controller creates a key only if no pool has used an earlier one.
 		m.printf("warning: kept another master key in %s; you need the saved one only if `tarn check` refuses this one", place)
 	default:
@@ -200,4 +201,14 @@ func (m Machine) stoppedHolder() (*authority.Service, error) {
 	}
 	cfg, err := authority.ConfigOf(m.cfg, id, quiet.Logger())
 	return authority.New(cfg), err
+}
+
+// isOnlyController reports whether the machine is a pod that serves all pools of its installation.
+func (m Machine) isOnlyController() bool {
+	if !m.isPod() {
+		return false
+	}
+	hasFixedPools := m.cfg.HasPools() && !m.cfg.HasMovablePools()
+	hasOneHostInCluster := len(m.cfg.Hosts) == 1 && m.cfg.Hosts[0].InCluster
+	return hasFixedPools || hasOneHostInCluster
 }

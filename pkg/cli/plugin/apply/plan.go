@@ -97,7 +97,8 @@ func (p *Plan) checkName(ctx context.Context, w Wish) (inPlace bool, err error) 
 		return false, err
 	}
 	inPlace = pv != nil && pv.IsReservedFor(*claim) && pv.Spec.CSI.Driver == p.Driver
-	if claim.Annotations[originAnnotation] == w.Origin || inPlace && p.isResultOf(w, *pv) {
+	hasSameOrigin := claim.Annotations[originAnnotation] == w.Origin
+	if hasSameOrigin || (inPlace && p.isResultOf(w, *pv)) {
 		return inPlace, nil
 	}
 	return false, takenError(w.Claim)

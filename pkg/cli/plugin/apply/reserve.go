@@ -48,7 +48,10 @@ func (m *manifest) bindingRule() string {
 
 // isWaiting reports whether a claim is absent, or has no volume yet.
 func isWaiting(claim *kubectl.Claim) bool {
-	return claim == nil || claim.Spec.VolumeName == "" && !claim.IsDeleted()
+	if claim == nil {
+		return true
+	}
+	return claim.Spec.VolumeName == "" && !claim.IsDeleted()
 }
 
 // reservations returns the unbound PersistentVolumes that are reserved for the name of a claim.
@@ -62,7 +65,9 @@ func (p *Plan) reservations(ctx context.Context, claim volume.Owner) ([]kubectl.
 	}
 	return slices.DeleteFunc(slices.Clone(p.volumes), func(pv kubectl.Volume) bool {
 		ref := pv.Spec.ClaimRef
-		return pv.IsDeleted() || ref.UID != "" || ref.Namespace != claim.Namespace || ref.Name != claim.Claim
+		isUnbound := !pv.IsDeleted() && ref.UID == ""
+		namesClaim := ref.Namespace == claim.Namespace && ref.Name == claim.Claim
+		return !isUnbound || !namesClaim
 	}), nil
 }
 

@@ -85,7 +85,11 @@ func (j *job) checkProgress(ctx context.Context) error {
 // checkObjects makes sure that the claim and both volumes still belong together.
 func (j *job) checkObjects() error {
 	for _, pv := range []*kubectl.Volume{j.theirs, j.ours} {
-		if pv != nil && pv.Spec.ClaimRef.Name != "" && (pv.Spec.ClaimRef.Namespace != j.name().Namespace || pv.Spec.ClaimRef.Name != j.name().Claim) {
+		if pv == nil || pv.Spec.ClaimRef.Name == "" {
+			continue
+		}
+		ref := pv.Spec.ClaimRef
+		if isSameClaim := ref.Namespace == j.name().Namespace && ref.Name == j.name().Claim; !isSameClaim {
 			return fmt.Errorf("the PersistentVolume %s now belongs to the claim %s/%s", pv.Name, pv.Spec.ClaimRef.Namespace, pv.Spec.ClaimRef.Name)
 		}
 	}
@@ -205,7 +209,13 @@ func (j *job) checkOnHost(ctx context.Context, step importing.Step) (err error) 
 	j.journal.Request.GUID = cmp.Or(j.journal.Request.GUID, j.answer.GUID)
 	j.obstacles = append(j.obstacles, j.answer.Obstacles...)
 	j.addNotes(j.answer.Notes...)
-	if handle := j.answer.Handle; handle != "" && (path.Base(handle) != j.journal.Request.Source.VolumeName() || j.ours != nil && j.ours.Spec.CSI.VolumeHandle != handle) {
+	handle := j.answer.Handle
+	if handle == "" {
+		return err
+	}
+	hasOtherName := path.Base(handle) != j.journal.Request.Source.VolumeName()
+	contradictsVolume := j.ours != nil && j.ours.Spec.CSI.VolumeHandle != handle
+	if hasOtherName || contradictsVolume {
 		return fmt.Errorf("the host would serve the unexpected volume %s: run --undo, and begin again", handle)
 	}
 	return err

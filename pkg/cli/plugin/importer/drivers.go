@@ -74,7 +74,8 @@ func (j *job) findZFSVolume(ctx context.Context) (found *kubectl.ZFSVolume, _ er
 // requireZFSVolume refuses an object that is being deleted, because zfs-localpv would then destroy the dataset.
 func (j *job) requireZFSVolume(ctx context.Context) (*kubectl.ZFSVolume, error) {
 	object, err := j.findZFSVolume(ctx)
-	if s := j.journal.Request.Source; err == nil && isLocalPV(s) && (object == nil || object.IsDeleted()) {
+	isGone := object == nil || object.IsDeleted()
+	if s := j.journal.Request.Source; err == nil && isLocalPV(s) && isGone {
 		err = fmt.Errorf("the ZFSVolume %s is missing or being deleted, so zfs-localpv cannot serve the dataset", s.Name)
 	}
 	return object, err

@@ -12,7 +12,8 @@ import (
 )
 
 func (j *job) checkFinish(ctx context.Context) error {
-	if j.theirs != nil && j.theirs.Status.Phase == "Bound" && j.theirs.Spec.ClaimRef.UID != "" && !j.isBoundTo(j.ours) {
+	isOldBound := j.theirs != nil && j.theirs.Status.Phase == "Bound" && j.theirs.Spec.ClaimRef.UID != ""
+	if isOldBound && !j.isBoundTo(j.ours) {
 		return fmt.Errorf("the old PersistentVolume %s is bound again", j.theirs.Name)
 	}
 	switch err := j.checkOnHost(ctx, importing.Locate); {

@@ -72,7 +72,10 @@ func (j *job) read(ctx context.Context) error {
 	if err := cmp.Or(claimErr, oursErr, theirsErr, err); err != nil {
 		return err
 	}
-	if stored.Command != j.journal.Command || stored.IsDone != j.journal.IsDone || theirs != nil && (j.theirs == nil || theirs.UID != j.theirs.UID) || cmp.Or(theirs, ours) == nil {
+	hasOtherJournal := stored.Command != j.journal.Command || stored.IsDone != j.journal.IsDone
+	isOldRecreated := theirs != nil && (j.theirs == nil || theirs.UID != j.theirs.UID)
+	areBothGone := theirs == nil && ours == nil
+	if hasOtherJournal || isOldRecreated || areBothGone {
 		return errors.New("another command has changed this import")
 	}
 	j.claim, j.ours, j.theirs = claim, ours, theirs

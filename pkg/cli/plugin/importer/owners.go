@@ -50,7 +50,9 @@ func (j *job) checkDataVolume(ctx context.Context) error {
 			continue
 		}
 		found, err := j.readOwner(ctx, owner)
-		if _, isSafe := found.Annotations[prePopulated]; err != nil || found.UID != "" && !isSafe {
+		_, isSafe := found.Annotations[prePopulated]
+		wouldRefill := found.UID != "" && !isSafe
+		if err != nil || wouldRefill {
 			return cmp.Or(err, fmt.Errorf("its DataVolume would fill it again: run `kubectl -n %s annotate datavolume %s %s=%[2]s`", j.name().Namespace, found.Name, prePopulated))
 		}
 	}

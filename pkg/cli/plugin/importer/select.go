@@ -39,7 +39,10 @@ func (s Selection) matches(j *job) bool {
 
 // isCandidate reports whether a namespace or a class selects the claim.
 func (j *job) isCandidate(s Selection) bool {
-	return j.theirs == nil || j.theirs.Annotations[annotation] != "" || j.Action == Import && (isOfOldDriver(j.theirs) || s.OldClass != "")
+	if hasBegun := j.theirs == nil || j.theirs.Annotations[annotation] != ""; hasBegun {
+		return true
+	}
+	return j.Action == Import && (isOfOldDriver(j.theirs) || s.OldClass != "")
 }
 
 // reachesDataOf reports whether another PersistentVolume, of any driver, leads to the dataset of an old one. It ignores
