@@ -104,3 +104,12 @@ func TestReleasedReservationMakesRoomForItsVolume(t *testing.T) {
 	e.DeleteAll("v")
 	e.WantTrash("v")
 }
+
+func TestEvictionAtDeletionReportsTheSize(t *testing.T) {
+	e := overQuota(t, func(e *rig.Env) { e.Fill(rig.KeptFor7d(rig.Request("plain", volume.NFS)), 50*rig.MiB) })
+	e.DeleteAll("plain")
+	recent := e.Trash().State(e.Pools().Find("tank")).Recent
+	if len(recent) != 1 || recent[0].UsedBytes/rig.MiB != 50 {
+		t.Errorf("got the evictions %+v, want one of 50Mi", recent)
+	}
+}

@@ -63,12 +63,16 @@ func (b *Bin) Put(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	if !errors.Is(err, zfs.ErrNoSpace) {
 		return err
 	}
+	space, err := b.cfg.ZFS.Space(ctx, r.Dataset.Name) // the record has no usage
+	if err != nil {
+		return pool.WrapError(err, "read the space of volume %s", r.ID)
+	}
 	if err := b.destroyer.DestroyOrHide(ctx, p, r); err != nil {
 		return err
 	}
 	if b.pools.CurrentName(ctx, r) == r.Dataset.Name {
 		// The name is unchanged, so the volume was destroyed and did not become a tombstone.
-		b.reportEviction(p, b.trashEntry(r, r.Dataset, nil))
+		b.reportEviction(p, b.trashEntry(r, space.UsedBytes-space.UsedByRefreservationBytes, nil))
 	}
 	return nil
 }
@@ -89,10 +93,10 @@ type trashed struct {
 	isClaimed bool
 }
 
-func (b *Bin) trashEntry(r *record.Volume, usage zfs.Dataset, snapshots []zfs.Dataset) trashed {
+func (b *Bin) trashEntry(r *record.Volume, usedBytes int64, snapshots []zfs.Dataset) trashed {
 	return trashed{record: r, snapshots: snapshots, isClaimed: r.Trash.IsClaimed, TrashEntry: report.TrashEntry{
 		ID: r.ID.String(), UUID: r.UUID, Dataset: r.Dataset.Name, Owner: record.ReadOwner(r.Dataset), Protocol: r.Params.Protocol,
-		SizeBytes: r.SizeBytes, UsedBytes: usage.Bytes("used"), Deleted: r.Trash.At, Expires: r.Trash.Until,
+		SizeBytes: r.SizeBytes, UsedBytes: usedBytes, Deleted: r.Trash.At, Expires: r.Trash.Until,
 		Held: slices.ContainsFunc(snapshots, func(d zfs.Dataset) bool {
 			return !b.cfg.DeleteForeignSnapshots || !record.IsForeignSnapshot(d) || len(d.Clones()) > 0 || d.Bytes("userrefs") > 0
 		}),
@@ -137,7 +141,7 @@ func (b *Bin) trashEntries(tombstones []*record.Volume, found record.Descendants
 	for _, r := range tombstones {
 		current, d := *r, found.Datasets[r.Dataset.Name]
 		if current.Trash = record.ReadTrashMark(d); current.Trash != nil {
-			e := b.trashEntry(&current, d, found.Snapshots[d.Name])
+			e := b.trashEntry(&current, d.Bytes("used"), found.Snapshots[d.Name])
 			e.Held = e.Held || hasChild[d.Name]
 			list = append(list, e)
 		}
