@@ -217,6 +217,11 @@ local: build-tools bin/tarn-0.4.0 ## [25 min] Test local access with both confor
 standby: build-tools bin/tarn-0.3.0 ## [4 min] Upgrade two hosts with a standby, and follow the manual's repairs
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestStandby$$' ./test/system/replica
 
+.PHONY: standby-keys
+standby-keys: export TARN_IMAGE := trixie
+standby-keys: build-tools ## [4 min] Migrate to a host that first lacks the passwords of chap: secrets, and then a KMS key
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 1h -run '^TestReceiverKeys$$' ./test/system/replica
+
 bin/tarn-0.2.0: COMMIT := 45f0f24
 bin/tarn-0.3.0: COMMIT := b3078b1
 bin/tarn-0.4.0: COMMIT := 9b47b4c8

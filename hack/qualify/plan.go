@@ -26,6 +26,7 @@ var pieces = []piece{
 		in(replicaTests).on("trixie").core("a migration loses no write, and old mounts cannot write after a promotion"),
 	whole("standby", 4, "standby", "TestStandby", "Upgrade Vanished Downgrade Damaged NewDisks Reinstalled LostHost").
 		in(replicaTests).core("a standby keeps what its source has lost"),
+	whole("standby-keys", 4, "standby-keys", "TestReceiverKeys", "Passwords KMSKey").in(replicaTests).on("trixie"),
 	long("replica-scenarios", 13, "pkg/protect/replica", "ScenariosOnZFS FullPoolsOnZFS").on("trixie"),
 	long("replica-reports", 10, "pkg/protect/replica", "BadSectorsOnZFS DeletedLargeBlocksOnZFS LargerSectorsOnZFS MissingFeatureAndAltrootOnZFS HeldSpaceOfAThickDiskOnZFS "+
 		"StackedDevicesOnZFS ReportOfARaisedRecordSize ReportOfARefusedProperty ReportOfAQuotaThatSnapshotsFill ReportOfAReusedSnapshotName ReportOfAPromotedClone "+
