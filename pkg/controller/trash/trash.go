@@ -97,10 +97,15 @@ func (b *Bin) trashEntry(r *record.Volume, usedBytes int64, snapshots []zfs.Data
 	return trashed{record: r, snapshots: snapshots, isClaimed: r.Trash.IsClaimed, TrashEntry: report.TrashEntry{
 		ID: r.ID.String(), UUID: r.UUID, Dataset: r.Dataset.Name, Owner: record.ReadOwner(r.Dataset), Protocol: r.Params.Protocol,
 		SizeBytes: r.SizeBytes, UsedBytes: usedBytes, Deleted: r.Trash.At, Expires: r.Trash.Until,
-		Held: slices.ContainsFunc(snapshots, func(d zfs.Dataset) bool {
-			return !b.cfg.DeleteForeignSnapshots || !record.IsForeignSnapshot(d) || len(d.Clones()) > 0 || d.Bytes("userrefs") > 0
-		}),
+		Held: slices.ContainsFunc(snapshots, b.mustKeepSnapshot),
 	}}
+}
+
+// mustKeepSnapshot reports whether a snapshot outlasts the removal of its volume from the trash.
+func (b *Bin) mustKeepSnapshot(d zfs.Dataset) bool {
+	mayDestroy := b.cfg.DeleteForeignSnapshots && record.IsForeignSnapshot(d)
+	isInUse := len(d.Clones()) > 0 || d.Bytes("userrefs") > 0
+	return !mayDestroy || isInUse
 }
 
 func inTrash(tombstones []*record.Volume) []*record.Volume {
