@@ -21,7 +21,7 @@ type LocalAttacher interface {
 	attach.Attacher
 	WhileGranted(ctx context.Context, t attach.Target, fn func() error) error
 	Granted(volumeID string) (protocol string, t attach.Target, err error)
-	UnmountBesideReaders(volumeID, path string) (isUnmounted bool, err error)
+	UnmountBesideReaders(ctx context.Context, volumeID, path string) (isUnmounted bool, err error)
 }
 
 // whileGranted calls fn, which may mount the volume. For a local volume, it checks what the server checks for any other.
@@ -70,7 +70,7 @@ func (s *Service) unmountTarget(ctx context.Context, volumeID, path string) erro
 	if s.local == nil || !errors.Is(busy, fault.Precondition) {
 		return busy
 	}
-	isUnmounted, err := s.local.UnmountBesideReaders(volumeID, path)
+	isUnmounted, err := s.local.UnmountBesideReaders(ctx, volumeID, path)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w (%v)", busy, err)

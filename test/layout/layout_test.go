@@ -98,7 +98,8 @@ var layers = [][]string{
 	// Access to the host.
 	{"pkg/datapath/attach/local", "pkg/datapath/attach/nfs/forward"},
 	{"pkg/datapath/attach/iscsi", "pkg/datapath/attach/nfs", "pkg/datapath/attach/nvme", "pkg/datapath/export/lio", "pkg/datapath/export/nfsd", "pkg/datapath/export/nvmet", "pkg/datapath/export/localonly", "pkg/datapath/local/fence", "pkg/datapath/export/oldtarget"},
-	{"pkg/datapath/attach", "pkg/datapath/attach/iscsi/redirect", "pkg/datapath/attach/nvme/handshake", "pkg/protect/backup/restic", "pkg/linux/blockdev", "pkg/datapath/export", "pkg/datapath/export/configfs", "pkg/datapath/export/nfsd/nfsconf", "pkg/datapath/export/nvmet/gate", "pkg/datapath/export/zvol", "pkg/auth/kms", "pkg/auth/kms/provider", "pkg/datapath/local/grant", "pkg/linux/procs", "pkg/datapath/local/localmount", "pkg/linux/zfs"},
+	{"pkg/datapath/attach", "pkg/datapath/attach/iscsi/redirect", "pkg/datapath/attach/nvme/handshake", "pkg/protect/backup/restic", "pkg/linux/blockdev", "pkg/datapath/export", "pkg/datapath/export/configfs", "pkg/datapath/export/nfsd/nfsconf", "pkg/datapath/export/nvmet/gate", "pkg/datapath/export/zvol", "pkg/auth/kms", "pkg/auth/kms/provider", "pkg/datapath/local/grant", "pkg/datapath/local/localmount", "pkg/linux/zfs"},
+	{"pkg/linux/procs"},
 	{"pkg/protect/backup/segmentfs", "pkg/linux/mount", "pkg/linux/zfs/cloning", "pkg/linux/zfs/sendstream", "pkg/linux/zfs/zvoldev"},
 	{"pkg/linux/blockdev/mapper", "pkg/linux/mount/direct"},
 	{"pkg/linux/mount/kernel"},

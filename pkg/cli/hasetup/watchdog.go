@@ -5,8 +5,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 	"github.com/tarn-csi/tarn/pkg/protect/ha"
 )
 
@@ -31,16 +34,29 @@ func (s *setup) checkWatchdog() error {
 	} else if !s.exists("/sys/class/watchdog/"+name) && s.exists("/sys/module/ipmi_watchdog") { // this driver has no entry in the class
 		s.WatchdogDriver = "ipmi_watchdog"
 	}
-	files, err := filepath.Glob(s.path("/proc/[0-9]*/fd/*"))
-	for _, file := range files { // a process can exit at any time
-		if target, err := os.Readlink(file); err != nil || filepath.Dir(target) != "/dev" || watchdogName(target) != name {
+	pids, err := procs.List(os.DirFS(s.path("/proc")))
+	for _, pid := range pids {
+		dir := s.path("/proc/" + strconv.Itoa(pid))
+		if !hasWatchdog(dir, name) {
 			continue
 		}
-		if program, err := os.ReadFile(filepath.Join(file, "../../comm")); err == nil && string(program) != "sbd\n" {
+		if program, err := os.ReadFile(dir + "/comm"); err == nil && string(program) != "sbd\n" {
 			return fmt.Errorf("the watchdog %s is in use by %q: disable that service, or RuntimeWatchdogSec if it is systemd", s.Watchdog, strings.TrimSpace(string(program)))
 		}
 	}
+	if procs.IsGone(err) {
+		return nil
+	}
 	return err
+}
+
+// hasWatchdog reports whether the process with this directory has the named watchdog open.
+func hasWatchdog(dir, name string) bool {
+	files, err := filepath.Glob(dir + "/fd/*")
+	return err == nil && slices.ContainsFunc(files, func(file string) bool {
+		target, err := os.Readlink(file) // a process can exit at any time
+		return err == nil && filepath.Dir(target) == "/dev" && watchdogName(target) == name
+	})
 }
 
 // watchdogName returns a device's name in /sys/class/watchdog. The first watchdog has two device files.

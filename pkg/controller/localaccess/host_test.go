@@ -53,13 +53,15 @@ func (h *host) Obstacle(volume.Kind) string                         { return h.o
 func (h *host) KernelRelease() (string, error)                      { return h.kernel, nil }
 func (h *host) HasFilesystem(zvol string) (bool, error)             { return zvol == h.mounted, nil }
 func (*host) PrepareDisk(context.Context, grant.Grant, int64) error { return nil }
-func (h *host) Writers(g grant.Grant) ([]string, error)             { return h.pods[g.VolumeID], nil }
+func (h *host) Writers(_ context.Context, g grant.Grant) ([]string, error) {
+	return h.pods[g.VolumeID], nil
+}
 
-func (h *host) Users(g grant.Grant) ([]string, error) {
+func (h *host) Users(_ context.Context, g grant.Grant) ([]string, error) {
 	return slices.Concat(h.pods[g.VolumeID], h.readers), h.searchErr
 }
 
-func (h *host) FormerReaders([]string) ([]string, error) { return h.readers, nil }
+func (h *host) FormerReaders(context.Context, []string) ([]string, error) { return h.readers, nil }
 
 func (h *host) Release(_ context.Context, g grant.Grant) error {
 	if users := h.pods[g.VolumeID]; users != nil {

@@ -31,9 +31,9 @@ type Machine interface {
 	// PrepareDisk waits for the device of a zvol, and write-protects it for a read-only grant.
 	PrepareDisk(ctx context.Context, g grant.Grant, sizeBytes int64) error
 	// fence.Fence documents the remaining methods.
-	Writers(grant.Grant) ([]string, error)
-	Users(grant.Grant) ([]string, error)
-	FormerReaders(datasets []string) ([]string, error)
+	Writers(context.Context, grant.Grant) ([]string, error)
+	Users(context.Context, grant.Grant) ([]string, error)
+	FormerReaders(ctx context.Context, datasets []string) ([]string, error)
 	Release(context.Context, grant.Grant) error
 	Flush(grant.Grant) (wasRefused bool, err error)
 	Evict(context.Context, grant.Grant) error

@@ -33,14 +33,14 @@ func (l *Local) inUse(p *pool.Pool, records []*record.Volume) ([]grant.Grant, er
 
 // CheckMovable returns fault.Precondition with the names of the pods that keep a pool on this host. Without records,
 // it misses a publication that has no grant yet.
-func (l *Local) CheckMovable(p *pool.Pool, records []*record.Volume) error {
+func (l *Local) CheckMovable(ctx context.Context, p *pool.Pool, records []*record.Volume) error {
 	list, err := l.inUse(p, records)
 	if len(list) == 0 {
 		return err
 	}
 	var names []string
 	for _, g := range list {
-		users, usersErr := l.Machine.Users(g)
+		users, usersErr := l.Machine.Users(ctx, g)
 		names, err = append(names, g.VolumeID+" by "+cmp.Or(volume.ShortList(users), "node "+g.Node)), errors.Join(err, usersErr)
 	}
 	return errors.Join(fault.New(fault.Precondition, "a local mount cannot follow its pool, and these volumes are used locally: %s; stop their pods, or run them on other nodes", strings.Join(names, "; ")), err)
@@ -48,7 +48,7 @@ func (l *Local) CheckMovable(p *pool.Pool, records []*record.Volume) error {
 
 // CheckNoReaders returns fault.Precondition if a process has kept a file of a former local pod, because `zpool export`
 // would fail without naming it.
-func (l *Local) CheckNoReaders(p *pool.Pool, records []*record.Volume) error {
+func (l *Local) CheckNoReaders(ctx context.Context, p *pool.Pool, records []*record.Volume) error {
 	if l == nil || p.Failover != nil || len(records) == 0 {
 		return nil
 	}
@@ -56,7 +56,7 @@ func (l *Local) CheckNoReaders(p *pool.Pool, records []*record.Volume) error {
 	for _, r := range records {
 		datasets = append(datasets, r.Dataset.Name)
 	}
-	readers, err := l.Machine.FormerReaders(datasets)
+	readers, err := l.Machine.FormerReaders(ctx, datasets)
 	if len(readers) > 0 {
 		return fault.New(fault.Precondition, "pool %q cannot be exported while files of its volumes are open in %s: stop or restart that", p.Name, volume.ShortList(readers))
 	}

@@ -134,11 +134,11 @@ func (l *Local) saveWrites(ctx context.Context, p *pool.Pool, r *record.Volume, 
 
 // CheckUnused fails while anything on this host keeps a volume mounted or open, apart from the users of a dataset's
 // own mount point. It changes nothing.
-func (l *Local) CheckUnused(p *pool.Pool, r *record.Volume) error {
+func (l *Local) CheckUnused(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	if !l.MayHaveUsers(r) || r.Dataset.KeyMissing() { // ZFS unloads no key that is in use
 		return nil
 	}
-	users, err := l.Machine.Users(l.described(p, r))
+	users, err := l.Machine.Users(ctx, l.described(p, r))
 	if len(users) > 0 {
 		return fault.New(fault.Precondition, "volume %[1]s is still in use on the storage host by %[2]s: stop that, or end a pod with `tarn unpublish --force %[1]s NODE`", r.ID, volume.ShortList(users))
 	}
@@ -155,7 +155,7 @@ func (l *Local) EnsureNoWriter(ctx context.Context, p *pool.Pool, r *record.Volu
 		return nil
 	}
 	g := l.described(p, r)
-	writers, err := l.Machine.Writers(g)
+	writers, err := l.Machine.Writers(ctx, g)
 	if len(writers) > 0 {
 		return fence.InUseError(g, writers)
 	}
@@ -170,5 +170,5 @@ func (l *Local) EnsureUnused(ctx context.Context, p *pool.Pool, r *record.Volume
 			return err
 		}
 	}
-	return l.CheckUnused(p, r)
+	return l.CheckUnused(ctx, p, r)
 }

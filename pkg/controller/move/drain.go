@@ -90,7 +90,7 @@ func (m *Mover) pause(ctx context.Context, r DrainRequest, found DrainResult, po
 		return nil, fmt.Errorf("%w; the pool was not drained", err)
 	}
 	for _, p := range fresh {
-		if err := m.checkNoLocalUse(r, p, nil); err != nil {
+		if err := m.checkNoLocalUse(ctx, r, p, nil); err != nil {
 			return nil, fmt.Errorf("%w; the pool was not drained", err)
 		}
 		p.ReadGUID(ctx)
@@ -107,14 +107,14 @@ func (m *Mover) pause(ctx context.Context, r DrainRequest, found DrainResult, po
 }
 
 // checkNoLocalUse refuses a pool with local pods, unless the drain may kill them. Readers prevent only an export of the ZFS pool.
-func (m *Mover) checkNoLocalUse(r DrainRequest, p *pool.Pool, records []*record.Volume) error {
+func (m *Mover) checkNoLocalUse(ctx context.Context, r DrainRequest, p *pool.Pool, records []*record.Volume) error {
 	if r.Force {
 		return nil
 	}
-	if err := m.publisher.Local().CheckMovable(p, records); err != nil || r.isHandover {
+	if err := m.publisher.Local().CheckMovable(ctx, p, records); err != nil || r.isHandover {
 		return err
 	}
-	return m.publisher.Local().CheckNoReaders(p, records)
+	return m.publisher.Local().CheckNoReaders(ctx, p, records)
 }
 
 // UndoDrain returns a drained pool to service. The next reconcile restores its exports.
@@ -192,7 +192,7 @@ func (m *Mover) quiesce(ctx context.Context, r DrainRequest, found DrainResult, 
 		if err != nil {
 			return nil, err
 		}
-		if err := m.checkNoLocalUse(r, m.pools.Find(name), list); err != nil {
+		if err := m.checkNoLocalUse(ctx, r, m.pools.Find(name), list); err != nil {
 			return nil, err
 		}
 		records = append(records, list...)

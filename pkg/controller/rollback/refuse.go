@@ -115,7 +115,7 @@ func (rv *Reverter) checkUnpublished(ctx context.Context, s state) (string, erro
 	if nodes := r.Nodes(); len(nodes) > 0 {
 		return fmt.Sprintf("it is published to %s: stop its pods, and wait until its VolumeAttachments are gone", report.JoinNames(nodes)), nil
 	}
-	if err := rv.cfg.Local.CheckUnused(s.pool, r); errors.Is(err, fault.Precondition) {
+	if err := rv.cfg.Local.CheckUnused(ctx, s.pool, r); errors.Is(err, fault.Precondition) {
 		return err.Error(), nil
 	} else if err != nil {
 		return "", err

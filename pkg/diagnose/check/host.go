@@ -12,6 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/distro"
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
 // host reads system files, such as those in /proc, /sys and /etc. These reads cannot block on a
@@ -66,12 +67,17 @@ const ticksPerSecond = 100
 // processes returns the live processes with the given names, oldest first.
 func (h host) processes(names ...string) []process {
 	var list []process
-	for _, path := range h.glob("proc/[0-9]*/stat") {
+	pids, err := procs.List(os.DirFS(h.path("proc")))
+	if err != nil {
+		return nil
+	}
+	for _, pid := range pids {
+		dir := "proc/" + strconv.Itoa(pid)
 		// Reading stat waits for a process that hangs in execve (do_task_stat in fs/proc/array.c), but comm never waits.
-		if comm, err := h.read(filepath.Join(filepath.Dir(path), "comm")); err == nil && !slices.Contains(names, comm) {
+		if comm, err := h.read(dir + "/comm"); err == nil && !slices.Contains(names, comm) {
 			continue
 		}
-		stat, err := h.read(path)
+		stat, err := h.read(dir + "/stat")
 		if err != nil {
 			continue // the process has exited
 		}
@@ -83,9 +89,7 @@ func (h host) processes(names ...string) []process {
 			if !found || len(fields) < 20 || fields[0] == "Z" || fields[0] == "X" {
 				continue
 			}
-			pid, errPID := strconv.Atoi(filepath.Base(filepath.Dir(path)))
-			ticks, errStart := strconv.ParseFloat(fields[19], 64)
-			if errPID == nil && errStart == nil {
+			if ticks, err := strconv.ParseFloat(fields[19], 64); err == nil {
 				list = append(list, process{pid: pid, start: ticks / ticksPerSecond})
 			}
 		}

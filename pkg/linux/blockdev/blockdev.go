@@ -16,6 +16,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
 // Runner runs commands. *run.Runner implements it.
@@ -28,13 +29,15 @@ type Host struct {
 	Runner Runner
 	// Proc, Sys and Dev are /proc, /sys and /dev, except in tests.
 	Proc, Sys, Dev string
+	// Processes is procs.Host, except in tests.
+	Processes procs.Reader
 	// Number returns the number of a block device. Tests replace it.
 	Number func(path string) (major, minor uint32, ok bool)
 }
 
 // New returns the Host for this machine.
 func New(r Runner) Host {
-	return Host{Runner: r, Proc: "/proc", Sys: "/sys", Dev: "/dev", Number: Number}
+	return Host{Runner: r, Proc: "/proc", Sys: "/sys", Dev: "/dev", Processes: procs.Host, Number: Number}
 }
 
 // Number returns the number of the block device at path, or false if there is no

@@ -4,6 +4,9 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
 // host is a Host whose /proc and /sys are temporary directories.
@@ -14,7 +17,8 @@ type host struct {
 
 func newHost(t *testing.T) host {
 	t.Helper()
-	return host{t, &Host{Proc: t.TempDir(), Sys: t.TempDir(), Number: Number}}
+	proc := t.TempDir()
+	return host{t, &Host{Proc: proc, Sys: t.TempDir(), Processes: procs.Reader{Dir: proc, Timeout: time.Minute}, Number: Number}}
 }
 
 func (h host) write(path, text string) {

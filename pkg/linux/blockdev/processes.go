@@ -1,176 +1,94 @@
 package blockdev
 
 import (
-	"errors"
+	"cmp"
+	"context"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
-// ProcessUser looks for a process that uses one of the given devices. A device is in use if the
-// process has it open, or if it is mounted or bind-mounted in the mount namespace of the
-// process. ProcessUser returns the device's name and a description of the use. devices maps
-// MAJOR:MINOR to device names.
-func (h Host) ProcessUser(devices map[string]string) (name, user string, err error) {
-	processes, err := listDir(h.Proc)
-	if err != nil {
-		return "", "", err
+// ProcessUser is like MountUser, but also looks for a process that has one of the devices open or mapped. It ignores
+// multipathd, which always has its disks open for health checks.
+//
+// If it finds no user, but cannot read all files of a process, its error wraps procs.ErrTimeout.
+func (h Host) ProcessUser(ctx context.Context, devices procs.Devices) (name, user string, err error) {
+	if name, user, err = h.MountUser(ctx, devices); user != "" || err != nil {
+		return name, user, err
 	}
-	tables := map[string]map[int]mount.Info{} // by mount namespace
-	for _, pid := range processes {
-		if _, err := strconv.Atoi(pid); err != nil {
-			continue
+	var failure error
+	err = h.processes().Walk(ctx, devices, func(p procs.Process, err error) {
+		failed := cmp.Or(err, p.Unread)
+		isBystander := len(p.Files) == 0 && failed == nil
+		if isBystander || procs.IsGone(err) || h.Processes.Command(p.PID) == "multipathd" {
+			return
 		}
-		dir := filepath.Join(h.Proc, pid)
-		namespace, err := os.Readlink(filepath.Join(dir, "ns/mnt"))
-		if hasExited(err) {
-			continue
+		failure = cmp.Or(failure, failed)
+		if user == "" && len(p.Files) > 0 {
+			name, user = cmp.Or(devices[p.Files[0].BlockDevice], devices[p.Files[0].Device]), fmt.Sprintf("open in process %d", p.PID)
 		}
-		if err != nil {
-			return "", "", err
-		}
-		table, seen := tables[namespace]
-		if !seen {
-			list, err := mount.TableOf(dir)
-			if hasExited(err) {
-				continue
-			}
-			if err != nil {
-				return "", "", err
-			}
-			if name, target := findMount(list, devices); name != "" {
-				return name, fmt.Sprintf("mounted or bound at %s for process %s", target, pid), nil
-			}
-			table = map[int]mount.Info{}
-			for _, i := range list {
-				table[i.ID] = i
-			}
-			tables[namespace] = table
-		}
-		if name, err := h.openedBy(dir, table, devices); err != nil {
-			return "", "", err
-		} else if name != "" {
-			return name, "open in process " + pid, nil
-		}
+	})
+	if user != "" {
+		return name, user, nil
 	}
-	return "", "", nil
+	return "", "", cmp.Or(err, failure)
 }
 
-// hasExited reports whether err means that the process exited during the scan.
-func hasExited(err error) bool {
-	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EINVAL)
-}
-
-// localTypes lists the filesystem types that can contain device nodes and on which stat(2)
-// is safe to call. On other filesystems, such as NFS, the call can hang.
-var localTypes = map[string]bool{
-	"devtmpfs": true, "tmpfs": true, "ramfs": true, "rootfs": true, "overlay": true,
-	"ext4": true, "ext3": true, "ext2": true, "xfs": true, "btrfs": true,
-}
-
-// openedBy returns the name of a device that the process has open, or "". The multipathd
-// process is ignored, because it always has its disks open for health checks.
-func (h Host) openedBy(process string, table map[int]mount.Info, devices map[string]string) (string, error) {
-	if comm, _ := readAttribute(process, "comm"); comm == "multipathd" {
-		return "", nil
-	}
-	files, err := openFiles(process)
-	if err != nil && !hasExited(err) {
-		return "", err
-	}
-	for _, f := range files {
-		if on, ok := table[mountID(filepath.Join(process, "fdinfo", filepath.Base(f.link)))]; ok && localTypes[on.FSType] {
-			if major, minor, ok := h.Number(f.link); ok {
-				if name := devices[fmt.Sprintf("%d:%d", major, minor)]; name != "" {
-					return name, nil
-				}
-			}
-			continue
+// MountUser looks for a process in whose mount namespace one of the devices is mounted or bind-mounted. It returns the
+// device's name and a description of the use. It reads no files of the processes, so a hung one does not affect it.
+func (h Host) MountUser(ctx context.Context, devices procs.Devices) (name, user string, err error) {
+	var failure error
+	err = h.processes().WalkMounts(ctx, func(pid int, table []mount.Info, err error) {
+		failure = cmp.Or(failure, err)
+		if device, target := findMount(table, devices); device != "" && user == "" {
+			name, user = device, fmt.Sprintf("mounted or bound at %s for process %d", target, pid)
 		}
-		for _, name := range devices {
-			if f.target == filepath.Join(h.Dev, name) {
-				return name, nil
-			}
-		}
+	})
+	if user != "" {
+		return name, user, nil
 	}
-	return "", nil
+	return "", "", cmp.Or(err, failure)
 }
 
-// mountID returns the mount ID from an fdinfo file (proc(5)), or -1 if it is unknown.
-func mountID(fdinfo string) int {
-	content, err := os.ReadFile(fdinfo)
-	if err != nil {
-		return -1
-	}
-	for line := range strings.Lines(string(content)) {
-		if text, ok := strings.CutPrefix(line, "mnt_id:"); ok {
-			if id, err := strconv.Atoi(strings.TrimSpace(text)); err == nil {
-				return id
-			}
-		}
-	}
-	return -1
+// processes includes the caller, which can have a device open for another operation.
+func (h Host) processes() procs.Reader {
+	r := h.Processes
+	r.WalksCaller = true
+	return r
 }
 
-// openerOf describes a process that has the device node open, or returns "". This finds
+// openerOf describes a process that has the device node open or mapped, or returns "". This finds
 // programs that do not open the device exclusively, such as virtual machines.
 //
-// Unlike ProcessUser, openerOf skips processes that it cannot inspect. It also skips udev,
-// because udev briefly opens a device after every change.
-func (h Host) openerOf(node string) string {
+// It skips udev, which briefly opens a device after every change. Unlike ProcessUser, it judges a process that hangs
+// by the files that could be read, which include all in /dev. Otherwise any hung process would block every zvol.
+func (h Host) openerOf(ctx context.Context, node string) (opener string, _ error) {
 	major, minor, isBlock := h.Number(node)
-	isDevice := func(f openFile) bool {
-		if f.target == node {
-			return true
-		}
-		// Compare device numbers, because the device can have a different path inside a container.
-		// Do so only for files under /dev, because stat can hang on other files.
-		if !isBlock || !strings.HasPrefix(f.target, "/dev/") {
-			return false
-		}
-		ma, mi, ok := h.Number(f.link)
-		return ok && ma == major && mi == minor
+	if !isBlock {
+		return "", nil
 	}
-	processes, _ := filepath.Glob(filepath.Join(h.Proc, "[0-9]*")) // The pattern is valid.
-	for _, process := range processes {
-		if files, _ := openFiles(process); !slices.ContainsFunc(files, isDevice) {
-			continue
+	number := unix.Mkdev(major, minor)
+	err := h.processes().Walk(ctx, procs.Devices{number: filepath.Base(node)}, func(p procs.Process, _ error) {
+		hasNode := slices.ContainsFunc(p.Files, func(f procs.File) bool { return f.BlockDevice == number })
+		if !hasNode || opener != "" {
+			return
 		}
-		if comm, _ := readAttribute(process, "comm"); !strings.Contains(comm, "udev") {
-			return fmt.Sprintf("%s (process %s)", comm, filepath.Base(process))
+		if command := h.Processes.Command(p.PID); !strings.Contains(command, "udev") {
+			opener = fmt.Sprintf("%s (process %d)", command, p.PID)
 		}
-	}
-	return ""
+	})
+	return opener, err
 }
 
-// openFile is a link in /proc/PID/fd and the path that it points to.
-type openFile struct{ link, target string }
-
-// openFiles returns the open files of a process, without sockets and pipes.
-func openFiles(process string) ([]openFile, error) {
-	entries, err := os.ReadDir(filepath.Join(process, "fd"))
-	var files []openFile
-	for _, e := range entries {
-		link := filepath.Join(process, "fd", e.Name())
-		// Readlink fails if the file was closed during the scan.
-		if target, err := os.Readlink(link); err == nil && strings.HasPrefix(target, "/") {
-			files = append(files, openFile{link, target})
-		}
-	}
-	return files, err
-}
-
-func findMount(table []mount.Info, devices map[string]string) (name, target string) {
+func findMount(table []mount.Info, devices procs.Devices) (name, target string) {
 	for _, i := range table {
-		if name := devices[fmt.Sprintf("%d:%d", i.Major, i.Minor)]; name != "" {
+		if name := devices[unix.Mkdev(uint32(i.Major), uint32(i.Minor))]; name != "" {
 			return name, i.Target
 		}
 		if i.FSType != "devtmpfs" {

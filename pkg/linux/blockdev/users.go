@@ -1,6 +1,7 @@
 package blockdev
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -15,7 +16,7 @@ import (
 )
 
 // users describes the users of a zvol's device, such as /dev/zd16. The result is empty if the device is unused.
-func (h Host) users(real, dataset string) ([]string, error) {
+func (h Host) users(ctx context.Context, real, dataset string) ([]string, error) {
 	isDevice := func(path string) bool {
 		if named, isLink := zvoldev.DatasetOf(path); isLink {
 			return named == dataset
@@ -44,8 +45,12 @@ func (h Host) users(real, dataset string) ([]string, error) {
 	if len(users) > 0 {
 		return users, nil
 	}
-	if process := h.openerOf(real); process != "" {
+	process, err := h.openerOf(ctx, real)
+	if process != "" {
 		return []string{process}, nil
+	}
+	if err != nil {
+		return nil, err
 	}
 	// As a last check, try an exclusive open. It fails with EBUSY if something else has
 	// exclusive use of the device or of a partition on it.

@@ -24,7 +24,7 @@ func (z Zvols) Users(ctx context.Context, dataset string) ([]string, error) {
 	if err := d.Close(); err != nil { // this process would count as a user
 		return nil, err
 	}
-	return z.host.users(d.Path, dataset)
+	return z.host.users(ctx, d.Path, dataset)
 }
 
 // ReleaseDevice is like that of Host. It does nothing for a dataset without a device.

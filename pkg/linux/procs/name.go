@@ -20,10 +20,15 @@ func (r Reader) Command(pid int) string {
 	return strings.TrimSpace(string(content))
 }
 
+// Cgroups returns the content of a process's file cgroup.
+func (r Reader) Cgroups(pid int) ([]byte, error) {
+	// All these files wait for the same lock (proc_cgroup_show in kernel/cgroup/cgroup.c), so they share one timeout.
+	return bounded(r, r.Dir+"/*/cgroup", func() ([]byte, error) { return os.ReadFile(r.dirOf(pid) + "/cgroup") })
+}
+
 // PodUID returns the UID of a process's pod, or "".
 func (r Reader) PodUID(pid int) (string, error) {
-	// All these files wait for the same lock (proc_cgroup_show in kernel/cgroup/cgroup.c), so they share one timeout.
-	cgroups, err := bounded(r, r.Dir+"/*/cgroup", func() ([]byte, error) { return os.ReadFile(r.dirOf(pid) + "/cgroup") })
+	cgroups, err := r.Cgroups(pid)
 	if match := podCgroup.FindSubmatch(cgroups); match != nil {
 		return strings.ReplaceAll(string(match[1]), "_", "-"), nil
 	}

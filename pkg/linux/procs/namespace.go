@@ -1,6 +1,7 @@
 package procs
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -37,6 +38,28 @@ func (r Reader) Mounts(p Process) ([]mount.Info, error) {
 			return mount.TableOf(p.task)
 		}
 		return r.mountsFromWithin(p.task)
+	})
+}
+
+// WalkMounts calls visit with the mount tables that the processes have, and with the first process of each. It reads
+// one table for each namespace and root, because a chroot hides mounts. It omits the processes that have exited.
+func (r Reader) WalkMounts(ctx context.Context, visit func(pid int, table []mount.Info, err error)) error {
+	seen := map[[2]string]bool{}
+	return r.Walk(ctx, nil, func(p Process, err error) {
+		var table []mount.Info
+		if err == nil {
+			view := [2]string{p.Namespace, link{path: p.task + "/root"}.target()}
+			if seen[view] {
+				return
+			}
+			// All these files wait for the same lock (m_start in fs/namespace.c), so they share one timeout.
+			table, err = bounded(r, r.Dir+"/*/mountinfo", func() ([]mount.Info, error) { return mount.TableOf(p.task) })
+			now, nowErr := namespaceOf(p.task)
+			seen[view] = errors.Join(err, nowErr) == nil && now == p.Namespace
+		}
+		if !IsGone(err) {
+			visit(p.PID, table, err)
+		}
 	})
 }
 

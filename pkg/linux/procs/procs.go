@@ -7,13 +7,17 @@ package procs
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 )
 
@@ -29,6 +33,10 @@ type Reader struct {
 	Dir string
 	// Timeout limits each single read.
 	Timeout time.Duration
+	// WalksCaller makes a walk include the calling process.
+	WalksCaller bool
+	// Stat is nil, except in tests. It returns the mount, the devices and the type of the file behind a link.
+	Stat func(link string) (_ File, exists bool)
 }
 
 // Host reads the processes of this host.
@@ -39,7 +47,7 @@ type Process struct {
 	PID int
 	// Namespace identifies its mount namespace.
 	Namespace string
-	// Files has its open and mapped files, its root and its working directory, if they are on the given devices.
+	// Files has its open and mapped files, its program, its root and its working directory, if the filter has them.
 	Files []File
 	// Unread wraps ErrTimeout if Files may be incomplete, and is otherwise nil.
 	Unread error
@@ -50,61 +58,100 @@ type Process struct {
 // IsGone reports whether an error means that a process has exited, or that a file or device has disappeared.
 func IsGone(err error) bool {
 	// Opening mountinfo fails with EINVAL while a process exits.
-	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) || errors.Is(err, unix.ENXIO) || errors.Is(err, unix.EINVAL)
+	return slices.ContainsFunc([]error{fs.ErrNotExist, unix.ESRCH, unix.ENXIO, unix.EINVAL}, func(gone error) bool { return errors.Is(err, gone) })
 }
 
 func (r Reader) dirOf(pid int) string { return r.Dir + "/" + strconv.Itoa(pid) }
 
-// Walk calls visit with the result of Inspect for each process but the caller. The calls do not overlap. It then
-// lists the processes again, so visit may ignore one that has exited: its children follow.
-func (r Reader) Walk(devices Devices, visit func(Process, error)) error {
-	seen := map[int]bool{os.Getpid(): true}
+// List returns the PIDs in a proc filesystem. It never waits for a process.
+func List(proc fs.FS) ([]int, error) {
+	entries, err := fs.ReadDir(proc, ".")
+	var pids []int
+	for _, e := range entries {
+		if pid, err := strconv.Atoi(e.Name()); err == nil {
+			pids = append(pids, pid)
+		}
+	}
+	return pids, err
+}
+
+// Walk calls visit with the result of Inspect for each process. The calls do not overlap. It then lists the
+// processes again, so visit may ignore one that has exited: its children follow.
+//
+// When ctx ends, Walk visits only the processes that it has inspected, and returns the context's error.
+func (r Reader) Walk(ctx context.Context, filter Filter, visit func(Process, error)) error {
+	seen := map[int]bool{os.Getpid(): !r.WalksCaller}
 	for range maxListings {
-		entries, err := os.ReadDir(r.Dir)
+		pids, err := List(os.DirFS(r.Dir))
 		if err != nil {
-			return err
+			return fmt.Errorf("cannot list %s: %w", r.Dir, err)
 		}
-		var pids []int
-		for _, e := range entries {
-			if pid, err := strconv.Atoi(e.Name()); err == nil && !seen[pid] {
-				pids, seen[pid] = append(pids, pid), true
-			}
-		}
+		pids = slices.DeleteFunc(pids, func(pid int) bool { return seen[pid] })
 		if len(pids) == 0 {
 			break
 		}
-		found, errs := make([]Process, len(pids)), make([]error, len(pids))
-		var group errgroup.Group
-		group.SetLimit(inspectors)
-		for i, pid := range pids {
-			group.Go(func() error {
-				found[i], errs[i] = r.Inspect(pid, devices)
-				return nil
-			})
+		for i, result := range r.inspectAll(ctx, pids, filter) {
+			seen[pids[i]] = true
+			if result != nil {
+				visit(result.process, result.err)
+			}
 		}
-		if err := group.Wait(); err != nil {
+		if err := ctx.Err(); err != nil {
 			return err
-		}
-		for i := range pids {
-			visit(found[i], errs[i])
 		}
 	}
 	return nil
 }
 
+// inspection is the result of Inspect.
+type inspection struct {
+	process Process
+	err     error
+}
+
+// inspectAll returns nil for each process whose inspection has not finished when ctx ends. One that has begun
+// continues, so that its hung read becomes overdue and does not delay the next walk.
+func (r Reader) inspectAll(ctx context.Context, pids []int, filter Filter) []*inspection {
+	finished, done := make([]atomic.Pointer[inspection], len(pids)), make(chan struct{})
+	go func() {
+		defer close(done)
+		var group sync.WaitGroup
+		slots := make(chan struct{}, inspectors)
+		for i := 0; i < len(pids) && ctx.Err() == nil; i++ {
+			slots <- struct{}{}
+			group.Go(func() {
+				p, err := r.Inspect(pids[i], filter)
+				finished[i].Store(&inspection{p, err})
+				<-slots
+			})
+		}
+		group.Wait()
+	}()
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
+	results := make([]*inspection, len(pids))
+	for i := range finished {
+		results[i] = finished[i].Load()
+	}
+	return results
+}
+
 // Inspect returns the facts of one process. IsGone accepts its error for a zombie and for a thread of the kernel.
-// With an error, the result has the facts that were read until then.
-func (r Reader) Inspect(pid int, devices Devices) (p Process, err error) {
+// With an error, the result has the facts that were read until then. With a nil filter, it reads no files.
+func (r Reader) Inspect(pid int, filter Filter) (p Process, err error) {
 	p.PID = pid
 	if p.task, err = r.liveTask(pid); err != nil {
 		return p, err
 	}
-	if p.Namespace, err = namespaceOf(p.task); err != nil || len(devices) == 0 {
+	if p.Namespace, err = namespaceOf(p.task); err != nil || filter == nil {
 		return p, err
 	}
-	for _, read := range []func(string, Devices) ([]File, error){r.openFiles, r.mappedFiles} {
-		files, err := read(p.task, devices)
-		if p.Files = append(p.Files, files...); errors.Is(err, ErrTimeout) {
+	for _, read := range []func(string, Filter) ([]File, error){r.openFiles, r.mappedFiles} {
+		files, err := read(p.task, filter)
+		p.Files = append(p.Files, files...)
+		if errors.Is(err, ErrTimeout) {
 			p.Unread = err
 		} else if err != nil {
 			return p, err

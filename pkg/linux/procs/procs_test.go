@@ -1,6 +1,7 @@
 package procs
 
 import (
+	"context"
 	"errors"
 	"os"
 	"os/exec"
@@ -8,10 +9,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -42,11 +45,11 @@ func TestOpenFilesShowTheirAccess(t *testing.T) {
 	must(t, child.Start(), written.Close(), read.Close(), opened.Close())
 	devices := devicesOf(t, dir)
 	for fd, want := range map[string]File{"3": {IsRegular: true, IsWritable: true}, "4": {IsRegular: true}, "5": {}} {
-		link := Host.dirOf(child.Process.Pid) + "/fd/" + fd
-		if got := linkedFile(link, devices); got == nil || got.IsRegular != want.IsRegular || got.IsWritable != want.IsWritable {
+		l := link{path: Host.dirOf(child.Process.Pid) + "/fd/" + fd}
+		if got := Host.linkedFile(l, devices); got == nil || got.IsRegular != want.IsRegular || got.IsWritable != want.IsWritable {
 			t.Errorf("descriptor %s is %+v, want %+v", fd, got, want)
 		}
-		if got := linkedFile(link, Devices{1: ""}); got != nil {
+		if got := Host.linkedFile(l, Devices{1: ""}); got != nil {
 			t.Errorf("descriptor %s is on another device: %+v", fd, got)
 		}
 	}
@@ -62,7 +65,7 @@ func fakeProcess(t *testing.T, r Reader, pid int) (dir string) {
 	t.Helper()
 	dir = r.dirOf(pid)
 	must(t, os.MkdirAll(dir+"/fd", 0o755), os.MkdirAll(dir+"/ns", 0o755), os.MkdirAll(dir+"/map_files", 0o755), os.WriteFile(dir+"/maps", nil, 0o600),
-		os.Symlink("/bin/sleep", dir+"/exe"), os.Symlink("mnt:[1]", dir+"/ns/mnt"), os.Symlink(dir+"/exe-file", dir+"/fd/3"), os.WriteFile(dir+"/exe-file", nil, 0o600))
+		os.Symlink("/no-program", dir+"/exe"), os.Symlink("mnt:[1]", dir+"/ns/mnt"), os.Symlink(dir+"/exe-file", dir+"/fd/3"), os.WriteFile(dir+"/exe-file", nil, 0o600))
 	return dir
 }
 
@@ -73,7 +76,7 @@ func TestHungProcessIsReportedAsUnread(t *testing.T) {
 	fakeProcess(t, r, 8)
 	walk := func() map[int]Process {
 		all := map[int]Process{}
-		must(t, r.Walk(devicesOf(t, r.Dir), func(p Process, err error) { must(t, err); all[p.PID] = p }))
+		must(t, r.Walk(t.Context(), devicesOf(t, r.Dir), func(p Process, err error) { must(t, err); all[p.PID] = p }))
 		return all
 	}
 	for range 2 {
@@ -95,7 +98,7 @@ func TestWalkFindsTheChildOfAnExitedProcess(t *testing.T) {
 	r := Reader{Dir: t.TempDir(), Timeout: time.Minute}
 	fakeProcess(t, r, 7)
 	var seen []int
-	must(t, r.Walk(nil, func(p Process, _ error) {
+	must(t, r.Walk(t.Context(), nil, func(p Process, _ error) {
 		if seen = append(seen, p.PID); p.PID == 7 {
 			fakeProcess(t, r, 8)
 		}
@@ -125,5 +128,59 @@ func TestMountsOfAMovedProcessAreRefused(t *testing.T) {
 	must(t, err, os.Symlink("/", dir+"/root"), os.WriteFile(dir+"/mountinfo", nil, 0o600), os.Remove(link), os.Symlink("mnt:[2]", link))
 	if _, err := r.Mounts(p); !errors.Is(err, ErrMoved) {
 		t.Errorf("got %v", err)
+	}
+}
+
+// hangOn makes the file behind a link hang until the test ends. Each other link leads to block device 1.
+func hangOn(t *testing.T, r *Reader, hung string) {
+	r.Stat = func(link string) (File, bool) {
+		if link == hung {
+			<-t.Context().Done()
+		}
+		return File{BlockDevice: 1}, strings.Contains(link, "/fd/")
+	}
+}
+
+func TestWalkEndsWithItsContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := Reader{Dir: t.TempDir(), Timeout: time.Hour}
+		hangOn(t, &r, fakeProcess(t, r, 7)+"/cwd")
+		fakeProcess(t, r, 8)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		var seen []int
+		start := time.Now()
+		err := r.Walk(ctx, Devices{1: "sda"}, func(p Process, _ error) { seen = append(seen, p.PID) })
+		if !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != time.Second || !slices.Equal(seen, []int{8}) {
+			t.Errorf("visited %v in %s: %v", seen, time.Since(start), err)
+		}
+	})
+}
+
+func TestHungFileHidesNoDevice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := Reader{Dir: t.TempDir(), Timeout: time.Second}
+		dir := fakeProcess(t, r, 7)
+		hangOn(t, &r, dir+"/cwd")
+		must(t, os.Symlink("/dev/sda", dir+"/fd/4"))
+		p, err := r.Inspect(7, Devices{1: "sda"})
+		must(t, err)
+		if !errors.Is(p.Unread, ErrTimeout) || len(p.Files) != 1 || p.Files[0].Path != "/dev/sda" {
+			t.Errorf("got %+v", p)
+		}
+	})
+}
+
+func TestWalkMountsReadsEachViewOnce(t *testing.T) {
+	r := Reader{Dir: t.TempDir(), Timeout: time.Minute}
+	for pid, root := range map[int]string{6: "/", 7: "/", 8: "/jail"} {
+		dir := fakeProcess(t, r, pid)
+		must(t, os.Symlink(root, dir+"/root"), os.WriteFile(dir+"/mountinfo", nil, 0o600))
+	}
+	must(t, os.Mkdir(r.dirOf(9), 0o755)) // it has exited
+	var seen []int
+	must(t, r.WalkMounts(t.Context(), func(pid int, _ []mount.Info, err error) { must(t, err); seen = append(seen, pid) }))
+	if !slices.Equal(seen, []int{6, 8}) {
+		t.Errorf("visited %v", seen)
 	}
 }

@@ -7,12 +7,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/smallfile"
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
 // kstats is the directory with the kernel's statistics for each imported pool.
@@ -42,23 +42,24 @@ func (c *Client) PoolState(_ context.Context, dataset string) (string, error) {
 // visible. The running command would mount each filesystem again, on top of the driver's
 // mount (zpool_enable_datasets in lib/libzfs/libzfs_mount.c).
 func (c *Client) IsMounting(context.Context) (bool, error) {
-	names, err := filepath.Glob("/proc/[0-9]*/comm")
+	pids, err := procs.List(os.DirFS(procs.Host.Dir))
 	if err != nil {
 		return false, err
 	}
 	verbs := map[string]string{"zpool": "import", "zfs": "mount"}
-	for _, name := range names {
-		tool, err := os.ReadFile(name)
+	for _, pid := range pids {
+		dir := filepath.Join(procs.Host.Dir, strconv.Itoa(pid))
+		tool, err := os.ReadFile(dir + "/comm")
 		// Read the cmdline file only for zfs and zpool processes, because the cmdline of an
 		// unrelated hung process might be unreadable.
 		if verb := verbs[strings.TrimSpace(string(tool))]; err == nil && verb != "" {
 			var line []byte
-			line, err = os.ReadFile(filepath.Join(filepath.Dir(name), "cmdline"))
+			line, err = os.ReadFile(dir + "/cmdline")
 			if argv := strings.Split(string(line), "\x00"); len(argv) > 1 && argv[1] == verb {
 				return true, nil
 			}
 		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ESRCH) { // ignore exited processes
+		if err != nil && !procs.IsGone(err) {
 			return false, err
 		}
 	}

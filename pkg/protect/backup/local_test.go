@@ -37,12 +37,12 @@ type podlessMachine struct {
 	grants grant.Store
 }
 
-func (podlessMachine) ID() (string, error)                   { return "machine", nil }
-func (podlessMachine) ImportID(string) (string, error)       { return "import", nil }
-func (podlessMachine) Obstacle(volume.Kind) string           { return "" }
-func (podlessMachine) Flush(grant.Grant) (bool, error)       { return false, nil }
-func (podlessMachine) Writers(grant.Grant) ([]string, error) { return nil, nil }
-func (podlessMachine) Users(grant.Grant) ([]string, error)   { return nil, nil }
+func (podlessMachine) ID() (string, error)                                    { return "machine", nil }
+func (podlessMachine) ImportID(string) (string, error)                        { return "import", nil }
+func (podlessMachine) Obstacle(volume.Kind) string                            { return "" }
+func (podlessMachine) Flush(grant.Grant) (bool, error)                        { return false, nil }
+func (podlessMachine) Writers(context.Context, grant.Grant) ([]string, error) { return nil, nil }
+func (podlessMachine) Users(context.Context, grant.Grant) ([]string, error)   { return nil, nil }
 
 func (m podlessMachine) Release(_ context.Context, g grant.Grant) error {
 	return m.grants.Remove(g.VolumeID, func() error { return nil })

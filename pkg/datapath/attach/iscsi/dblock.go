@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
 // databaseLock detects and removes a stale lock on open-iscsi's database (usr/idbm.c,
@@ -90,9 +90,6 @@ func (l *databaseLock) pollRelease(held acquisition, proc string) (bool, error) 
 // iscsiadmMayRun reports whether an iscsiadm process is running. To be safe, it returns true
 // if it cannot list the processes.
 func iscsiadmMayRun(proc string) bool {
-	processes, err := os.ReadDir(proc)
-	return err != nil || slices.ContainsFunc(processes, func(p fs.DirEntry) bool {
-		name, err := attribute(filepath.Join(proc, p.Name()), "comm")
-		return err == nil && name == "iscsiadm"
-	})
+	pids, err := procs.List(os.DirFS(proc))
+	return err != nil || slices.ContainsFunc(pids, func(pid int) bool { return procs.Reader{Dir: proc}.Command(pid) == "iscsiadm" })
 }

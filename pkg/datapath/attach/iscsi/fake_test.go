@@ -13,12 +13,14 @@ import (
 
 	"github.com/google/renameio/v2"
 	"github.com/sirupsen/logrus"
+	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/datapath/attach"
 	"github.com/tarn-csi/tarn/pkg/linux/blockdev"
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakedeadline"
 	testpoll "github.com/tarn-csi/tarn/test/poll"
@@ -144,6 +146,10 @@ func (w world) attacher(log io.Writer) *Attacher {
 		major, minor, err = blockdev.ParseNumber(strings.TrimSpace(string(b)))
 		return major, minor, err == nil
 	}
+	a.processes = procs.Reader{Dir: a.proc, Timeout: time.Minute, Stat: func(link string) (procs.File, bool) {
+		major, minor, ok := a.number(link)
+		return procs.File{BlockDevice: unix.Mkdev(major, minor)}, ok
+	}}
 	return a
 }
 
@@ -155,7 +161,8 @@ func (w world) process(pid int, fsType, file string) {
 	w.link(fmt.Sprintf("mnt:[%d]", pid), dir+"/ns/mnt")
 	w.link("socket:[1]", dir+"/fd/0")
 	w.link(file, dir+"/fd/3")
-	w.set(dir+"/fdinfo/3", "pos:\t0\nflags:\t02\nmnt_id:\t7\n")
+	w.link("/no-program", dir+"/exe")
+	w.set(dir+"/maps", "")
 }
 
 // mounted gives the attacher a mount table of its own.

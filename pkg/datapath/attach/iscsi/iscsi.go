@@ -20,6 +20,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/linux/blockdev"
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
 	"github.com/tarn-csi/tarn/pkg/linux/mount/kernel"
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
 // The defaults of Config.
@@ -72,6 +73,7 @@ type Attacher struct {
 	isClaimed func(path string) bool
 	// sys, dev, udev and proc are /sys, /dev, /run/udev and /proc, except in tests.
 	sys, dev, udev, proc string
+	processes            procs.Reader
 	// root is the node's root directory, from which errors get their advice.
 	root fs.FS
 	// databases are the possible locations of open-iscsi's records. The actual location depends
@@ -103,6 +105,7 @@ func New(r *run.Runner, cfg Config) *Attacher {
 		run: r, cfg: cfg, kernel: kernel.New(r),
 		interfaces: make(chan struct{}, 1),
 		mounts:     mount.New(r).Mounts,
+		processes:  procs.Host,
 		number:     blockdev.Number,
 		isClaimed:  blockdev.IsClaimed,
 		sys:        "/sys", dev: "/dev", udev: "/run/udev", proc: "/proc",

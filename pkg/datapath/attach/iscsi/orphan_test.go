@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/datapath/attach"
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
 func TestDetachOrphan(t *testing.T) {
@@ -211,4 +212,18 @@ func TestAttachments(t *testing.T) {
 	if list, err := a.Attachments(ctx); err != nil || len(list) > 0 {
 		t.Errorf("no tree: %v, %v", list, err)
 	}
+}
+
+func TestDetachOrphanWaitsForAHungProcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, a := attached(t)
+		w.process(7, "nfs4", "/srv/file")
+		a.processes.Stat = func(string) (procs.File, bool) {
+			<-t.Context().Done()
+			return procs.File{}, false
+		}
+		if removed, err := a.DetachOrphan(t.Context(), testOrphan); !errors.Is(err, procs.ErrTimeout) || len(removed) > 0 {
+			t.Errorf("removed %q: %v", removed, err)
+		}
+	})
 }

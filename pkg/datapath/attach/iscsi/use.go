@@ -7,12 +7,15 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/linux/blockdev"
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
 func (a *Attacher) blockDevices() blockdev.Host {
-	return blockdev.Host{Runner: a.run, Proc: a.proc, Sys: a.sys, Dev: a.dev, Number: a.number}
+	return blockdev.Host{Runner: a.run, Proc: a.proc, Sys: a.sys, Dev: a.dev, Processes: a.processes, Number: a.number}
 }
 
 // removeLogicalVolumes deactivates the LVM logical volumes on the sessions' disks. The node
@@ -101,12 +104,12 @@ func (a *Attacher) deviceStack(name string) ([]string, error) {
 // checkUnused returns fault.Precondition if one of the sessions' disks might be in use. It
 // calls checkUnmounted and then looks for loop devices, exclusive opens and processes that
 // use the disks. This stricter check is needed when Tarn does not know how a disk has been
-// used.
+// used. A process that hangs postpones the removal of an orphan, for which no volume waits.
 func (a *Attacher) checkUnused(ctx context.Context, sessions []session) error {
 	if err := a.checkUnmounted(ctx, sessions); err != nil {
 		return err
 	}
-	devices := map[string]string{} // maps device numbers to device names
+	devices := procs.Devices{}
 	for _, s := range sessions {
 		disks, err := s.disks()
 		if err != nil {
@@ -118,8 +121,10 @@ func (a *Attacher) checkUnused(ctx context.Context, sessions []session) error {
 				return err
 			}
 			for _, name := range stack {
-				if number, err := attribute(filepath.Join(a.sys, "class/block", name), "dev"); err == nil {
-					devices[number] = name
+				number, readErr := attribute(filepath.Join(a.sys, "class/block", name), "dev")
+				major, minor, parseErr := blockdev.ParseNumber(number)
+				if readErr == nil && parseErr == nil {
+					devices[unix.Mkdev(major, minor)] = name
 				}
 			}
 			if user, err := a.findHiddenUser(s, d, stack); err != nil || user != "" {
@@ -130,7 +135,7 @@ func (a *Attacher) checkUnused(ctx context.Context, sessions []session) error {
 	if len(devices) == 0 {
 		return nil
 	}
-	name, user, err := a.blockDevices().ProcessUser(devices)
+	name, user, err := a.blockDevices().ProcessUser(ctx, devices)
 	if err != nil || user != "" {
 		return inUseError(name, user, err)
 	}

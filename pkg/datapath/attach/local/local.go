@@ -92,12 +92,12 @@ func (a Attacher) Find(ctx context.Context, t attach.Target) (attach.Device, boo
 }
 
 // UnmountBesideReaders calls the fence's method of that name. It does nothing for a volume without a grant.
-func (a Attacher) UnmountBesideReaders(volumeID, path string) (isUnmounted bool, _ error) {
+func (a Attacher) UnmountBesideReaders(ctx context.Context, volumeID, path string) (isUnmounted bool, _ error) {
 	g, exists, err := a.Fence.Grants.Get(volumeID)
 	if err != nil || !exists {
 		return false, err
 	}
-	return a.Fence.UnmountBesideReaders(g, path)
+	return a.Fence.UnmountBesideReaders(ctx, g, path)
 }
 
 // Detach does nothing, because the controller flushes the volume before it ends the grant.

@@ -26,6 +26,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/linux/blockdev"
 	"github.com/tarn-csi/tarn/pkg/linux/blockdev/mapper"
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -154,7 +155,7 @@ func newWorld(t *testing.T, portals ...string) *world {
 	w.t, w.target = t, testConfig().Names.Target(serial)
 	w.target.Portals = portals
 	w.a = &Attacher{
-		cfg: testConfig(), host: blockdev.Host{Sys: w.root, Dev: w.root, Proc: w.root}, driver: w, mapper: w, dial: w.dial,
+		cfg: testConfig(), host: blockdev.Host{Sys: w.root, Dev: w.root, Proc: w.root, Processes: procs.Reader{Dir: w.root, Timeout: time.Minute}}, driver: w, mapper: w, dial: w.dial,
 		mounts: func(context.Context) ([]mount.Info, error) { return w.mounts, nil }, deviceTimeout: time.Minute,
 	}
 	w.write("module", "nvme_tcp", "", "dm_delay", "", "nvme_auth", "", "nvme_core/parameters/multipath", "Y")

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"path/filepath"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
 // devices returns the topmost devices of an attachment. Nothing can mount a disk that its guard has claimed.
@@ -64,7 +67,8 @@ func (a *Attacher) checkUnused(ctx context.Context, at attachment) error {
 	if at.guard.OpenCount > 0 {
 		return inUseError(at.guardDevice(), "open")
 	}
-	name, user, err := a.host.ProcessUser(map[string]string{deviceNumber(at.guard.Major, at.guard.Minor): at.guardDevice()})
+	// The count covers open and mapped files, even those of a process that hangs. A bind mount opens nothing.
+	name, user, err := a.host.MountUser(ctx, procs.Devices{unix.Mkdev(at.guard.Major, at.guard.Minor): at.guardDevice()})
 	if user != "" {
 		return errors.Join(inUseError(name, user), err)
 	}

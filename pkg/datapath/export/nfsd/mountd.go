@@ -7,9 +7,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/smallfile"
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
 // mountdPrograms maps the daemons that authorize NFS mounts to their sections in nfs.conf.
@@ -20,16 +22,13 @@ var mountdPrograms = map[string]string{"rpc.mountd": "mountd", "nfsv4.exportd": 
 // requests of the host's NFS server too. If the host's mountd has workers, own is a worker. It is ""
 // if no mountd runs. Mountds scans all processes, because the NFS server does not report them.
 func (s Server) Mountds() (own string, rivals []string) {
-	entries, err := os.ReadDir(s.proc())
+	all, err := procs.List(os.DirFS(s.proc()))
 	if err != nil {
 		return "", nil
 	}
 	var pids, parents []string
-	for _, entry := range entries {
-		pid := entry.Name()
-		if pid[0] < '1' || pid[0] > '9' {
-			continue
-		}
+	for _, number := range all {
+		pid := strconv.Itoa(number)
 		// Each network namespace has its own NFS server.
 		switch name, parent := s.mountdName(pid); {
 		case name == "" || !s.isGenuine(pid, name) || s.differs(pid, "ns/net"):

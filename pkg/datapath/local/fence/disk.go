@@ -28,8 +28,8 @@ func Protect(device string, isReadOnly bool) error {
 	})
 }
 
-func (s *survey) addZvol() error {
-	d, err := zvoldev.Open(context.Background(), s.Dataset)
+func (s *survey) addZvol(ctx context.Context) error {
+	d, err := zvoldev.Open(ctx, s.Dataset)
 	if errors.Is(err, zvoldev.ErrNoDevice) {
 		return nil
 	}
@@ -88,7 +88,8 @@ func (s *survey) addLoops() error {
 func (s *survey) mayBack(loopDir string) bool {
 	content, err := os.ReadFile(loopDir + "/backing_file")
 	path := strings.TrimSuffix(strings.TrimSpace(string(content)), " (deleted)")
-	return err == nil && s.zvol != "" && (path == "/" || strings.HasPrefix(path, "/dev/") || slices.Contains(s.pods, filepath.Base(path)))
+	mayBeDevice := path == "/" || strings.HasPrefix(path, "/dev/") || slices.Contains(s.pods, filepath.Base(path))
+	return err == nil && s.zvol != "" && mayBeDevice
 }
 
 // Thaw ends any freeze of the filesystem at dir, such as that of a backup hook whose pod has died. A frozen filesystem

@@ -44,21 +44,21 @@ type Fence struct {
 
 // Writers describes the pods and processes that can write to a volume. If there are none, it describes any leftover
 // mounts through which a new process could. It changes nothing.
-func (f Fence) Writers(g grant.Grant) ([]string, error) {
-	return f.describeUse(g, suspect, (*survey).leftovers)
+func (f Fence) Writers(ctx context.Context, g grant.Grant) ([]string, error) {
+	return f.describeUse(ctx, g, suspect, (*survey).leftovers)
 }
 
 // Users is like Writers, but adds what only keeps a dataset mounted: its readers, and the storage host's bind mounts.
-func (f Fence) Users(g grant.Grant) ([]string, error) {
-	return f.describeUse(g, reader, func(s *survey) []mount.Info { return append(s.leftovers(), s.binds...) })
+func (f Fence) Users(ctx context.Context, g grant.Grant) ([]string, error) {
+	return f.describeUse(ctx, g, reader, func(s *survey) []mount.Info { return append(s.leftovers(), s.binds...) })
 }
 
-func (f Fence) describeUse(g grant.Grant, least role, mounts func(*survey) []mount.Info) ([]string, error) {
-	s, err := f.newSurvey(g)
+func (f Fence) describeUse(ctx context.Context, g grant.Grant, least role, mounts func(*survey) []mount.Info) ([]string, error) {
+	s, err := f.newSurvey(ctx, g)
 	if err != nil {
 		return nil, err
 	}
-	found, err := s.search()
+	found, err := s.search(ctx)
 	names := s.describe(found.from(least))
 	if len(names) == 0 {
 		for _, m := range mounts(s) {
@@ -86,12 +86,12 @@ func (f Fence) Evict(ctx context.Context, g grant.Grant) error {
 		return err
 	}
 	return within(ctx, killTime, func() error {
-		s, err := f.newSurvey(g)
+		s, err := f.newSurvey(ctx, g)
 		if s == nil {
 			return err
 		}
 		// The kubelet restarts a killed container at once.
-		if err := errors.Join(err, s.coverLeftovers(), s.killWriters(f.Log)); err != nil {
+		if err := errors.Join(err, s.coverLeftovers(), s.killWriters(ctx, f.Log)); err != nil {
 			return err
 		}
 		return f.release(ctx, g)
@@ -99,25 +99,31 @@ func (f Fence) Evict(ctx context.Context, g grant.Grant) error {
 }
 
 // within retries until try succeeds or the time is up. The last attempt begins after the limit, because a
-// single one can take that long on a busy host.
+// single one can take that long on a busy host. If ctx interrupts an attempt, the previous one has the better error.
 func within(ctx context.Context, limit time.Duration, try func() error) error {
-	err, end := ctx.Err(), time.Now().Add(limit)
+	var err error
+	end := time.Now().Add(limit)
 	for range backoff.Attempts(ctx) {
 		isLast := time.Now().After(end)
-		if err = try(); err == nil || isLast {
+		result := try()
+		if isInterrupted := ctx.Err() != nil && errors.Is(result, ctx.Err()); isInterrupted {
 			break
 		}
+		if result == nil || isLast {
+			return result
+		}
+		err = result
 	}
-	return err
+	return cmp.Or(err, ctx.Err())
 }
 
 func (f Fence) release(ctx context.Context, g grant.Grant) error {
 	return f.Grants.Remove(g.VolumeID, func() error {
-		s, err := f.newSurvey(g)
+		s, err := f.newSurvey(ctx, g)
 		if err != nil {
 			return err
 		}
-		found, err := s.checkUnused()
+		found, err := s.checkUnused(ctx)
 		if err != nil {
 			return err
 		}
@@ -130,7 +136,7 @@ func (f Fence) release(ctx context.Context, g grant.Grant) error {
 			}
 			removeErr := s.removeLeftovers(found, f.Log)
 			// A container can start until the last mount is gone, so check again.
-			if _, err := s.checkUnused(); removeErr != nil || err != nil {
+			if _, err := s.checkUnused(ctx); removeErr != nil || err != nil {
 				return cmp.Or(removeErr, err)
 			}
 		}

@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"context"
 	"errors"
 
 	"golang.org/x/sys/unix"
@@ -18,7 +19,7 @@ const maxFlushes = 4
 // Flush relies on ZFS's counter of such refusals. If wasRefused is false, no page has remained for that reason.
 // Otherwise one may have, but the counter includes all other datasets.
 func (f Fence) Flush(g grant.Grant) (wasRefused bool, _ error) {
-	s, err := f.newSurvey(g)
+	s, err := f.newSurvey(context.Background(), g)
 	if err != nil {
 		return false, err
 	}

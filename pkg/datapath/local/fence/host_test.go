@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -60,12 +61,12 @@ type fakeHost struct {
 	moves int
 }
 
-func (h *fakeHost) Walk(devices procs.Devices, visit func(procs.Process, error)) error {
-	visit(h.Inspect(7, devices))
-	return nil
+func (h *fakeHost) Walk(ctx context.Context, filter procs.Filter, visit func(procs.Process, error)) error {
+	visit(h.Inspect(7, filter))
+	return ctx.Err()
 }
 
-func (h *fakeHost) Inspect(pid int, _ procs.Devices) (procs.Process, error) {
+func (h *fakeHost) Inspect(pid int, _ procs.Filter) (procs.Process, error) {
 	p := procs.Process{PID: pid, Namespace: "host", Files: h.files, Unread: h.unread}
 	if h.own != nil {
 		p.Namespace = "own"

@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -20,22 +21,23 @@ import (
 
 // UnmountBesideReaders lazily removes a pod's mount of a dataset, if only readers keep it busy. They keep their files.
 // Other mounts of the volume may still have writers.
-func (f Fence) UnmountBesideReaders(g grant.Grant, path string) (isUnmounted bool, _ error) {
+func (f Fence) UnmountBesideReaders(ctx context.Context, g grant.Grant, path string) (isUnmounted bool, _ error) {
 	if g.IsDisk() {
 		return false, nil
 	}
-	s, err := f.newSurvey(g)
+	s, err := f.newSurvey(ctx, g)
 	if err != nil {
 		return false, err
 	}
-	found, err := s.search()
+	found, err := s.search(ctx)
 	mounts := mount.MountsAt(s.table, path)
 	if err != nil || len(mounts) == 0 {
 		return false, err
 	}
 	top := mounts[len(mounts)-1]
 	hasChildren := slices.ContainsFunc(s.table, func(m mount.Info) bool { return m.ParentID == top.ID }) // they would end too
-	if !s.isDataset(top) || hasChildren || !found.isBusyForReaders(mount.PlaceOf(s.table, top)) || mayHaveLoop(top) {
+	hasOnlyReaders := found.isBusyForReaders(mount.PlaceOf(s.table, top)) && !mayHaveLoop(top)
+	if !s.isDataset(top) || hasChildren || !hasOnlyReaders {
 		return false, nil
 	}
 	err = unmountWith(top.Target, unix.MNT_DETACH)
@@ -59,7 +61,9 @@ func (s *survey) isCovered(m mount.Info) bool {
 
 // thaw ends the freeze of a disk's filesystem, if the mount still gives access to that.
 func (s *survey) thaw(m mount.Info) error {
-	if file, ok := procs.StatCached(m.Target, 0); ok && s.IsDisk() && m.Root == "/" && s.has(unix.Mkdev(file.Dev_major, file.Dev_minor)) {
+	file, ok := procs.StatCached(m.Target, 0)
+	isVisible := ok && s.has(unix.Mkdev(file.Dev_major, file.Dev_minor))
+	if s.IsDisk() && m.Root == "/" && isVisible {
 		return Thaw(m.Target)
 	}
 	return nil

@@ -81,7 +81,7 @@ func (j judge) roleOf(p procs.Process) (role, error) {
 		return bystander, err
 	// Without copies, the process provably lacks the mount. The host's own namespace may still have it, but then the
 	// kernel refuses to unmount it for any user.
-	case p.Unread != nil && (space.hasCopies || j.mayBeInPodOfLeftover(p)):
+	case p.Unread != nil && j.mayHaveLeftover(p, space):
 		return suspect, p.Unread
 	case len(files) > 0:
 		return reader, nil
@@ -104,11 +104,16 @@ func (j judge) isInPodOfRawDisk(p procs.Process) (bool, error) {
 	return slices.Contains(j.pods, uid) && j.processes.Command(p.PID) != sandboxCommand, err
 }
 
+func (j judge) mayHaveLeftover(p procs.Process, space namespace) bool {
+	return space.hasCopies || j.mayBeInPodOfLeftover(p)
+}
+
 // mayBeInPodOfLeftover relies on the kubelet's paths, which contain the pod's UID.
 func (j judge) mayBeInPodOfLeftover(p procs.Process) bool {
 	return slices.ContainsFunc(j.leftovers(), func(m mount.Info) bool {
 		uid, err := j.processes.PodUID(p.PID)
-		return err != nil || uid != "" && strings.Contains(m.Target, uid)
+		isInPod := uid != "" && strings.Contains(m.Target, uid)
+		return err != nil || isInPod
 	})
 }
 
@@ -147,7 +152,8 @@ func (j judge) readNamespace(p procs.Process) (namespace, error) {
 // hasDeviceNode searches a container's own /dev for the zvol. It ignores the kernel's name for the device, which each
 // privileged container has.
 func (j judge) hasDeviceNode(p procs.Process, table []mount.Info) (bool, error) {
-	if j.zvol == "" || !slices.ContainsFunc(table, func(m mount.Info) bool { return m.Target == "/dev" && m.FSType == "tmpfs" }) {
+	hasOwnDev := slices.ContainsFunc(table, func(m mount.Info) bool { return m.Target == "/dev" && m.FSType == "tmpfs" })
+	if j.zvol == "" || !hasOwnDev {
 		return false, nil
 	}
 	nodes, err := j.processes.DeviceNodes(p)

@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"slices"
@@ -24,7 +25,7 @@ func writes(id int) []procs.File {
 func surveyOf(t *testing.T, h *fakeHost) *survey {
 	t.Helper()
 	f, g := h.fence(t)
-	s, err := f.newSurvey(g)
+	s, err := f.newSurvey(t.Context(), g)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +34,7 @@ func surveyOf(t *testing.T, h *fakeHost) *survey {
 
 func wantRole(t *testing.T, s *survey, want role) {
 	t.Helper()
-	found, err := s.search()
+	found, err := s.search(t.Context())
 	got := bystander
 	for _, u := range found.users {
 		got = u.role
@@ -131,8 +132,8 @@ func TestReadersAndBindMountsPreventOnlyADeletion(t *testing.T) {
 	} {
 		f, g := h.fence(t)
 		g.Mountpoint = t.TempDir() // the table has no mount to flush there
-		users, usersErr := f.Users(g)
-		writers, writersErr := f.Writers(g)
+		users, usersErr := f.Users(t.Context(), g)
+		writers, writersErr := f.Writers(t.Context(), g)
 		err := errors.Join(usersErr, writersErr, f.Release(t.Context(), g))
 		if _, isGranted, _ := f.Grants.Get(g.VolumeID); err != nil || isGranted || len(writers) > 0 || !slices.Equal(users, []string{want}) {
 			t.Errorf("the users are %q, the writers %q, and granted=%t: %v", users, writers, isGranted, err)
@@ -163,7 +164,7 @@ func TestASlaveOfThePoolsMountIsNoLeftover(t *testing.T) {
 func TestFormerReadersHaveNoMountOnTheHost(t *testing.T) {
 	for id, want := range map[int]int{lazyID: 1, homeID: 0} {
 		f, _ := (&fakeHost{table: unstaged, files: reads(id)}).fence(t)
-		if names, err := f.FormerReaders([]string{dataset}); err != nil || len(names) != want {
+		if names, err := f.FormerReaders(t.Context(), []string{dataset}); err != nil || len(names) != want {
 			t.Errorf("the readers of mount %d are %q: %v", id, names, err)
 		}
 	}
@@ -183,9 +184,25 @@ func TestOnlyKnownReadersAllowALazyUnmount(t *testing.T) {
 		"nobody":                  {fakeHost{}, false},
 	} {
 		c.host.table = withLeftover
-		found, err := surveyOf(t, &c.host).search()
+		found, err := surveyOf(t, &c.host).search(t.Context())
 		if got := found.isBusyForReaders(mount.PlaceOf(withLeftover, withLeftover[3])); err != nil || got != c.want {
 			t.Errorf("%s: got %t: %v", name, got, err)
 		}
+	}
+}
+
+func TestAnInterruptedSearchProvesNothing(t *testing.T) {
+	f, g := (&fakeHost{table: unstaged}).fence(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, writersErr := f.Writers(ctx, g)
+	_, readersErr := f.FormerReaders(ctx, []string{dataset})
+	for _, err := range []error{writersErr, readersErr, f.release(ctx, g), f.Release(ctx, g)} {
+		if !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v", err)
+		}
+	}
+	if _, isGranted, err := f.Grants.Get(g.VolumeID); err != nil || !isGranted {
+		t.Errorf("granted=%t: %v", isGranted, err)
 	}
 }

@@ -2,6 +2,7 @@ package fence
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"path/filepath"
 	"slices"
@@ -37,14 +38,14 @@ type survey struct {
 }
 
 // newSurvey returns a survey together with an error if only loop devices may be missing from it.
-func (f Fence) newSurvey(g grant.Grant) (*survey, error) {
+func (f Fence) newSurvey(ctx context.Context, g grant.Grant) (*survey, error) {
 	stored, _, err := f.Grants.Get(g.VolumeID)
 	s := &survey{Grant: g, processes: cmp.Or[processReader](f.processes, procs.Host), devices: procs.Devices{}, pods: strings.Fields(stored.Pods)}
 	if err := errors.Join(err, s.readTables()); err != nil {
 		return nil, err
 	}
 	if g.IsDisk() {
-		if err := s.addZvol(); err != nil {
+		if err := s.addZvol(ctx); err != nil {
 			return nil, fault.New(fault.Unavailable, "cannot find the device of volume %s: %w", g.VolumeID, err)
 		}
 	}
@@ -76,7 +77,9 @@ func (s *survey) findBinds() {
 		mounts := slices.DeleteFunc(slices.Clone(table), func(m mount.Info) bool { return !s.isDataset(m) })
 		for _, m := range mounts {
 			isBind := slices.ContainsFunc(mounts, func(own mount.Info) bool { return m.Follows(own) && s.isHome(table, own) })
-			if place := mount.PlaceOf(table, m); isBind && !s.isHome(table, m) && !s.bindPlaces[place] && place != (mount.Place{}) {
+			place := mount.PlaceOf(table, m)
+			isNewPlace := place != (mount.Place{}) && !s.bindPlaces[place]
+			if isBind && isNewPlace && !s.isHome(table, m) {
 				s.binds, s.bindPlaces[place] = append(s.binds, m), true
 			}
 		}
@@ -106,7 +109,9 @@ func (s *survey) isHome(table []mount.Info, m mount.Info) bool {
 	return !s.IsDisk() && slices.ContainsFunc(table, func(below mount.Info) bool {
 		// The place differs if the host has unmounted the parent dataset since the copy was made.
 		isParent := below.ID == m.ParentID && below.FSType == "zfs" && below.Source == filepath.Dir(s.Dataset)
-		return isParent && m.Target == filepath.Join(below.Target, filepath.Base(s.Dataset)) || below.Target == m.Target && mount.PlaceOf(table, below) == s.home
+		isInParent := isParent && m.Target == filepath.Join(below.Target, filepath.Base(s.Dataset))
+		isAtHome := below.Target == m.Target && mount.PlaceOf(table, below) == s.home
+		return isInParent || isAtHome
 	})
 }
 

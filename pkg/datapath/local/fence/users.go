@@ -1,8 +1,10 @@
 package fence
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
@@ -14,8 +16,8 @@ import (
 
 // processReader is procs.Reader, except in tests.
 type processReader interface {
-	Walk(procs.Devices, func(procs.Process, error)) error
-	Inspect(pid int, devices procs.Devices) (procs.Process, error)
+	Walk(context.Context, procs.Filter, func(procs.Process, error)) error
+	Inspect(pid int, filter procs.Filter) (procs.Process, error)
 	HostNamespaces() ([]string, error)
 	HostMounts() (own, first []mount.Info, err error)
 	Mounts(procs.Process) ([]mount.Info, error)
@@ -60,24 +62,30 @@ func (u usage) isBusyForReaders(place mount.Place) bool {
 	return u.placeRoles[place] == reader && !u.hasUnknownFiles
 }
 
-func isGone(err error) bool { return procs.IsGone(err) }
-
 func ignoreGone(err error) error {
-	if isGone(err) {
+	if procs.IsGone(err) {
 		return nil
 	}
 	return err
 }
 
+// filter returns nil for a volume without devices. It returns a copy, because an inspection can outlast its search.
+func (s *survey) filter() procs.Filter {
+	if len(s.devices) == 0 {
+		return nil
+	}
+	return maps.Clone(s.devices)
+}
+
 // search returns the processes that have the volume open, or whose container has it. With an error, it still returns
 // those that it has found.
-func (s *survey) search() (found usage, failure error) {
+func (s *survey) search(ctx context.Context) (found usage, failure error) {
 	j, err := s.newJudge()
 	if err != nil {
 		return usage{}, err
 	}
 	found.placeRoles = map[mount.Place]role{}
-	err = s.processes.Walk(s.devices, func(p procs.Process, err error) {
+	err = s.processes.Walk(ctx, s.filter(), func(p procs.Process, err error) {
 		p, role, err := j.decide(p, err)
 		switch {
 		case role > bystander:
@@ -107,7 +115,7 @@ func (j judge) decide(p procs.Process, err error) (procs.Process, role, error) {
 	if !errors.Is(err, procs.ErrMoved) {
 		return p, role, err
 	}
-	if p, err = j.processes.Inspect(p.PID, j.devices); err != nil {
+	if p, err = j.processes.Inspect(p.PID, j.filter()); err != nil {
 		return p, bystander, err
 	}
 	role, err = j.roleOf(p)
@@ -115,8 +123,8 @@ func (j judge) decide(p procs.Process, err error) (procs.Process, role, error) {
 }
 
 // checkUnused fails while a process can write to the volume, or if that cannot be ruled out.
-func (s *survey) checkUnused() (usage, error) {
-	found, err := s.search()
+func (s *survey) checkUnused(ctx context.Context) (usage, error) {
+	found, err := s.search(ctx)
 	if blockers := found.from(suspect); len(blockers) > 0 {
 		return found, InUseError(s.Grant, s.describe(blockers))
 	}
@@ -143,8 +151,8 @@ func (s *survey) describe(users []user) (names []string) {
 }
 
 // killWriters does not wait for the processes to exit.
-func (s *survey) killWriters(log logrus.FieldLogger) error {
-	found, searchErr := s.search()
+func (s *survey) killWriters(ctx context.Context, log logrus.FieldLogger) error {
+	found, searchErr := s.search(ctx)
 	again, err := s.newJudge()
 	if err != nil {
 		return err
@@ -152,7 +160,8 @@ func (s *survey) killWriters(log logrus.FieldLogger) error {
 	for _, u := range found.from(writer) {
 		name := s.processes.Describe(u.pid)
 		isKilled, killErr := again.killIfWriter(u.pid)
-		if err = errors.Join(err, ignoreGone(killErr)); isKilled {
+		err = errors.Join(err, ignoreGone(killErr))
+		if isKilled {
 			log.WithFields(logrus.Fields{"volume": s.VolumeID, "user": name}).Warn("killed local user")
 		}
 	}
@@ -165,7 +174,7 @@ func (j judge) killIfWriter(pid int) (isKilled bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	_, role, err := j.decide(j.processes.Inspect(pid, j.devices))
+	_, role, err := j.decide(j.processes.Inspect(pid, j.filter()))
 	if role == writer {
 		err = unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0)
 	}

@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 	"github.com/tarn-csi/tarn/pkg/protect/ha/ocf"
 )
 
@@ -47,15 +48,20 @@ func (a Agent) StartNFSThreads(ctx context.Context) error {
 
 // checkTracker returns nil if nfsdcld has opened a file whose name ends with the suffix.
 func (a Agent) checkTracker(suffix string) error {
-	names, err := fs.Glob(a.Root, "proc/[0-9]*/comm")
+	proc, err := fs.Sub(a.Root, "proc")
 	if err != nil {
 		return err
 	}
-	for _, name := range names {
-		if text, err := fs.ReadFile(a.Root, name); err != nil || string(text) != "nfsdcld\n" { // a process can exit at any time
+	pids, err := procs.List(proc)
+	if err != nil {
+		return err
+	}
+	for _, pid := range pids {
+		dir := "proc/" + strconv.Itoa(pid)
+		if text, err := fs.ReadFile(a.Root, dir+"/comm"); err != nil || string(text) != "nfsdcld\n" { // a process can exit at any time
 			continue
 		}
-		files, err := fs.Glob(a.Root, path.Dir(name)+"/fd/*")
+		files, err := fs.Glob(a.Root, dir+"/fd/*")
 		if err != nil || slices.ContainsFunc(files, func(file string) bool {
 			target, err := fs.ReadLink(a.Root, file)
 			return err == nil && strings.HasSuffix(target, suffix)

@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
 // Blocker is a process or a mount that keeps a pool busy.
@@ -32,7 +34,7 @@ func (b Blocker) String() string {
 
 // Find returns the blockers of a pool, processes first. It omits kernel threads, PID 1, the caller,
 // tarn.service, the NFS daemons and udev. Each step that can block has a timeout.
-// With an error, Find still returns the blockers that it found.
+// With an error, Find still returns the blockers that it found. The error wraps procs.ErrTimeout if a process hangs.
 func Find(pool string) ([]Blocker, error) { return local.find(pool) }
 
 // Release kills the processes and unmounts the mounts that Find returns. It detaches a foreign
@@ -90,7 +92,7 @@ func (h host) killAll(pool string, found []Blocker) (killed []Blocker, err error
 		if pinErr == nil {
 			pinned[blocker.PID] = p
 			defer func() { err = errors.Join(err, p.close()) }()
-		} else if !isGone(pinErr) {
+		} else if !procs.IsGone(pinErr) {
 			err = errors.Join(err, fmt.Errorf("cannot kill %s: %w", blocker, pinErr))
 		}
 	}
@@ -102,7 +104,7 @@ func (h host) killAll(pool string, found []Blocker) (killed []Blocker, err error
 	for _, blocker := range slices.DeleteFunc(confirmed, func(c Blocker) bool { return pinned[c.PID] == nil }) {
 		if killErr := pinned[blocker.PID].kill(); killErr == nil {
 			killed = append(killed, blocker)
-		} else if !isGone(killErr) {
+		} else if !procs.IsGone(killErr) {
 			err = errors.Join(err, fmt.Errorf("cannot kill %s: %w", blocker, killErr))
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
 const hostTable = `1 0 8:1 / / rw - ext4 /dev/sda1 rw
@@ -26,6 +28,9 @@ const hostTable = `1 0 8:1 / / rw - ext4 /dev/sda1 rw
 
 // files describes a process. A value "ID>PATH" is a link to a path on the mount with that ID.
 type files map[string]string
+
+// absent is the value of a file that does not exist.
+const absent = "-"
 
 // fake is a kernel with /proc in a temporary directory. zd0 belongs to tank, and zd16 to tank2.
 type fake struct {
@@ -47,22 +52,23 @@ func must(t *testing.T, err error) {
 func newFake(t *testing.T, mounts string) (*fake, host) {
 	f := &fake{t: t, dir: t.TempDir(), ids: map[string]int{}, onPin: func() {}}
 	f.add("self", files{"mountinfo": hostTable + mounts})
-	h := host{f, f.dir, 99, time.Minute}
-	table, err := h.readTable("self")
+	h := host{f, procs.Reader{Dir: f.dir, Timeout: time.Minute, Stat: f.stat}, time.Minute}
+	table, err := h.readTable()
 	must(t, err)
 	for _, m := range table {
-		f.ids[m.Mountpoint] = m.ID
+		f.ids[m.Target] = m.ID
 	}
 	return f, h
 }
 
 func (f *fake) add(task string, changes files) {
 	all := files{
-		"stat": "7 (bash) S 1 1 1 0 -1 0 0", "cgroup": "0::/user.slice\n", "maps": "", "mountinfo": hostTable,
+		"comm": "bash", "cgroup": "0::/user.slice\n", "maps": "", "mountinfo": hostTable,
 		"cwd": "1>/", "root": "1>/", "exe": "1>/bin/bash", "fd/0": "2>/dev/null", "ns/mnt": "0>mnt:[1]",
 	}
 	maps.Copy(all, changes)
 	must(f.t, os.RemoveAll(filepath.Join(f.dir, task)))
+	maps.DeleteFunc(all, func(_, value string) bool { return value == absent })
 	for name, value := range all {
 		path := filepath.Join(f.dir, task, name)
 		must(f.t, os.MkdirAll(filepath.Dir(path), 0o755))
@@ -75,12 +81,16 @@ func (f *fake) add(task string, changes files) {
 	}
 }
 
-func (f *fake) mountID(path string) (int, error) {
-	if path == f.hung {
+func (f *fake) stat(link string) (procs.File, bool) {
+	if link == f.hung {
 		<-f.t.Context().Done()
+		return procs.File{}, false
 	}
-	return f.ids[path], nil
+	device, err := f.blockDevice(link)
+	return procs.File{MountID: f.ids[link], BlockDevice: device}, err == nil
 }
+
+func (f *fake) mountID(path string) (int, error) { return f.ids[path], nil }
 
 func (f *fake) blockDevice(path string) (uint64, error) {
 	if target, err := os.Readlink(path); err == nil {
@@ -123,23 +133,23 @@ func TestProcesses(t *testing.T) {
 		"root":            {files{"root": "4>/tank/a b"}, "/tank/a b"},
 		"exe":             {files{"exe": "3>/tank/x"}, "/tank/x"},
 		"snapshot":        {files{"fd/3": "5>/tank/.zfs/snapshot/s"}, "/tank/.zfs/snapshot/s"},
-		"mapping":         {files{"maps": "1-2 r--s 0 00:29 9    /tank/a b/f\n"}, "/tank/a b/f"},
+		"mapping":         {files{"maps": "1-2 r--s 0 00:29 9    /tank/a b/f\n", "map_files/1-2": "0>/tank/a b/f"}, "/tank/a b/f"},
 		"zvol":            {files{"fd/3": "2>/dev/zd0"}, "/dev/zd0"},
-		"mapped zvol":     {files{"maps": "1-2 r--s 0 00:05 9    /dev/zd0\n"}, "/dev/zd0"},
-		"container":       {files{"cwd": "50>/data", "mountinfo": "50 49 0:40 / /data rw - zfs tank rw"}, "/data"},
+		"mapped zvol":     {files{"maps": "1-2 r--s 0 00:05 9    /dev/zd0\n", "map_files/1-2": "2>/dev/zd0"}, "/dev/zd0"},
+		"container":       {files{"cwd": "50>/data", "ns/mnt": "0>mnt:[2]", "mountinfo": "50 49 0:40 / /data rw - zfs tank rw"}, "/data"},
 		"similar service": {files{"cwd": "3>/tank", "cgroup": "0::/system.slice/my-tarn.service\n"}, "/tank"},
-		"same path":       {files{"cwd": "50>/tank", "mountinfo": "50 49 0:43 / /tank rw - zfs tank2 rw"}, ""},
-		"same source":     {files{"cwd": "50>/tank", "mountinfo": "50 49 0:50 / /tank rw - tmpfs tank rw"}, ""},
+		"same path":       {files{"cwd": "50>/tank", "ns/mnt": "0>mnt:[2]", "mountinfo": "50 49 0:43 / /tank rw - zfs tank2 rw"}, ""},
+		"same source":     {files{"cwd": "50>/tank", "ns/mnt": "0>mnt:[2]", "mountinfo": "50 49 0:50 / /tank rw - tmpfs tank rw"}, ""},
 		"other pool":      {files{"cwd": "6>/tank2", "fd/3": "2>/dev/zd16", "fd/4": "7>/other"}, ""},
 		"daemon":          {files{"cwd": "3>/tank", "cgroup": "0::/system.slice/tarn.service\n"}, ""},
-		"udev":            {files{"cwd": "3>/tank", "stat": "7 ((udev-worker)) S 1 1 1 0 -1 0 0"}, ""},
-		"nfsdcld":         {files{"cwd": "3>/tank", "stat": "7 (nfsdcld) S 1 1 1 0 -1 0 0"}, ""},
-		"kernel thread":   {files{"cwd": "3>/tank", "stat": "7 (nfsd) S 2 0 0 0 -1 2129984 0"}, ""},
+		"udev":            {files{"cwd": "3>/tank", "comm": "(udev-worker)"}, ""},
+		"nfsdcld":         {files{"cwd": "3>/tank", "comm": "nfsdcld"}, ""},
+		"kernel thread":   {files{"cwd": "3>/tank", "exe": absent}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, h := newFake(t, "")
 			f.add("1", files{"cwd": "3>/tank"})
-			f.add("99", files{"cwd": "3>/tank"})
+			f.add(strconv.Itoa(os.Getpid()), files{"cwd": "3>/tank"})
 			f.add("812", c.files)
 			must(t, os.Mkdir(filepath.Join(f.dir, "813"), 0o755)) // This process has just exited.
 			want := "[] <nil> []"
@@ -156,8 +166,8 @@ func TestProcesses(t *testing.T) {
 
 func TestThreadOfAZombie(t *testing.T) {
 	f, h := newFake(t, "")
-	f.add("812", files{"stat": "812 (a) b) Z 1 1 1 0 -1 0 0"})
-	f.add("812/task/813", files{"cwd": "3>/tank"})
+	f.add("812", files{"comm": "a) b", "exe": absent, "task/thread/comm": ""})
+	f.add("thread", files{"cwd": "3>/tank"}) // /proc does not list a thread
 	if got := fmt.Sprint(h.find("tank")); got != "[a) b (PID 812) in /tank] <nil>" {
 		t.Error(got)
 	}
@@ -177,9 +187,12 @@ func TestHungProcessHidesNoOther(t *testing.T) {
 		f, h := newFake(t, "")
 		f.add("811", nil)
 		f.add("812", files{"cwd": "3>/tank"})
-		f.hung, h.timeout = filepath.Join(f.dir, "811/cwd"), 2*time.Second
-		if found, err := h.find("tank"); len(found) != 1 || !errors.Is(err, errTimeout) {
+		f.hung = filepath.Join(f.dir, "811/cwd")
+		if found, err := h.find("tank"); len(found) != 1 || !errors.Is(err, procs.ErrTimeout) {
 			t.Error(found, err)
+		}
+		if ended, err := h.release("tank"); fmt.Sprint(ended, f.calls) != "[bash (PID 812) in /tank] [kill]" || !errors.Is(err, procs.ErrTimeout) {
+			t.Error(ended, f.calls, err)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 	"github.com/tarn-csi/tarn/pkg/linux/zfs/zvoldev"
 )
 
@@ -35,28 +36,15 @@ type process interface {
 
 type host struct {
 	kernel
-	proc    string
-	self    int
-	timeout time.Duration // of each step
+	reader  procs.Reader
+	timeout time.Duration // of each unmount, of the lookup of a zvol, and of the wait for killed processes
 }
 
-var local = host{linux{}, "/proc", os.Getpid(), 10 * time.Second}
+var local = host{linux{}, procs.Host, 10 * time.Second}
 
 type linux struct{}
 
-// mountID uses O_PATH, because stat calls the filesystem and can block.
-func (linux) mountID(path string) (id int, err error) {
-	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return 0, fmt.Errorf("cannot open %s: %w", path, err)
-	}
-	info, err := os.ReadFile(fmt.Sprintf("/proc/self/fdinfo/%d", fd))
-	if err == nil {
-		_, value, _ := strings.Cut(string(info), "mnt_id:")
-		_, err = fmt.Sscan(value, &id)
-	}
-	return id, errors.Join(err, unix.Close(fd))
-}
+func (linux) mountID(path string) (int, error) { return procs.MountID(path) }
 
 func (linux) blockDevice(path string) (uint64, error) {
 	var stat unix.Stat_t

@@ -1,191 +1,108 @@
 package blockers
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
 
-	"golang.org/x/sys/unix"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
 var (
 	// exemptCommands stop with the NFS server, or use the pool only briefly.
 	exemptCommands = []string{"nfsdcld", "rpc.mountd", "systemd-udevd", "(udev-worker)"}
 	exemptCgroups  = regexp.MustCompile(`(?m)/(tarn|tarn-spare|systemd-udevd)\.service(/|$)`)
-
-	// statLine matches the command, state and flags in /proc/PID/stat.
-	statLine = regexp.MustCompile(`(?s)^\d+ \((.*)\) (\S)(?: \S+){5} (\d+) `)
 )
 
-// candidate is a process that is not exempt. task is the directory of a live thread in /proc.
-type candidate struct {
-	Blocker
-	task string
+// poolFiles selects the files on the pool's mounts in all namespaces, and all block devices. It implements procs.Filter.
+type poolFiles struct {
+	// mounts has mount IDs, which are unique across namespaces.
+	mounts  map[int]bool
+	devices map[uint64]bool
 }
 
-// isGone reports whether err means that a process or file disappeared during the scan.
-func isGone(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) }
+func (p poolFiles) isOnPool(f procs.File) bool {
+	return p.mounts[f.MountID] || p.devices[f.MappedDevice]
+}
 
-// processes inspects the processes in parallel, so that the timeouts of hung processes do not add up.
-func (s *scan) processes() ([]Blocker, error) {
-	candidates, err := s.candidates()
-	found, errs := make([]Blocker, len(candidates)), make([]error, len(candidates))
-	var group sync.WaitGroup
-	for i, c := range candidates {
-		group.Go(func() {
-			path, err := bounded(s.timeout, func() (string, error) { return s.usedPath(c.task) })
-			if err == nil {
-				found[i] = Blocker{c.PID, c.Name, path}
-			} else if !isGone(err) {
-				errs[i] = fmt.Errorf("cannot inspect %s (PID %d): %w", c.Name, c.PID, err)
+func (p poolFiles) Has(f procs.File) bool { return p.isOnPool(f) || f.BlockDevice != 0 }
+
+func (p poolFiles) MayHave(m procs.Mapping) bool {
+	return p.devices[m.Device] || strings.HasPrefix(m.Path, "/dev/zd")
+}
+
+// findPoolFiles returns a usable result even with an error.
+func (s *scan) findPoolFiles(ctx context.Context) (poolFiles, error) {
+	files := poolFiles{map[int]bool{}, map[uint64]bool{}}
+	var errs []error
+	add := func(table []mount.Info) {
+		for _, m := range table {
+			inPool, err := s.isPoolMount(m)
+			if inPool {
+				files.mounts[m.ID], files.devices[deviceOf(m)] = true, true
 			}
-		})
+			if !procs.IsGone(err) {
+				errs = append(errs, err)
+			}
+		}
 	}
-	group.Wait()
-	return slices.DeleteFunc(found, func(b Blocker) bool { return b.Path == "" }), errors.Join(append(errs, err)...)
-}
-
-// candidates also indexes the mounts of the processes.
-func (s *scan) candidates() ([]candidate, error) {
-	entries, err := os.ReadDir(s.proc)
-	errs := []error{err}
-	var all []candidate
-	seen := map[[2]string]bool{}
-	for _, e := range entries {
-		pid, err := strconv.Atoi(e.Name())
-		if err != nil || pid == 1 || pid == s.self {
-			continue
-		}
-		c, err := s.candidate(pid)
-		if c != nil {
-			all = append(all, *c)
-			err = s.indexNamespace(c.task, seen)
-		}
-		// Opening mountinfo fails with EINVAL while a process exits.
-		if err != nil && !isGone(err) && !errors.Is(err, unix.EINVAL) {
+	add(s.table)
+	err := s.reader.WalkMounts(ctx, func(pid int, table []mount.Info, err error) {
+		add(table)
+		if err != nil {
 			errs = append(errs, fmt.Errorf("cannot inspect PID %d: %w", pid, err))
 		}
-	}
-	return all, errors.Join(errs...)
+	})
+	return files, errors.Join(append(errs, err)...)
 }
 
-// candidate returns nil for a process that is exempt or dead.
-func (s *scan) candidate(pid int) (*candidate, error) {
-	const kernelThread = 0x200000 // PF_KTHREAD
-	task := strconv.Itoa(pid)
-	// Reading stat waits for a process that hangs in execve.
-	stat, err := bounded(s.timeout, func() ([]byte, error) { return s.read(task, "stat") })
-	if err != nil {
-		return nil, err
-	}
-	fields := statLine.FindStringSubmatch(string(stat))
-	if fields == nil {
-		return nil, fmt.Errorf("cannot parse stat: %q", stat)
-	}
-	blocker := Blocker{PID: pid, Name: fields[1]}
-	flags, err := strconv.ParseUint(fields[3], 10, 64)
-	if err != nil || flags&kernelThread != 0 || slices.Contains(exemptCommands, blocker.Name) {
-		return nil, err
-	}
-	if cgroups, err := s.read(task, "cgroup"); err != nil || exemptCgroups.Match(cgroups) {
-		return nil, err
-	}
-	if fields[2] != "Z" {
-		return &candidate{blocker, task}, nil
-	}
-	// Other threads can outlive the first.
-	threads, err := os.ReadDir(filepath.Join(s.proc, task, "task"))
-	for _, thread := range threads {
-		if thread.Name() != task {
-			return &candidate{blocker, filepath.Join(task, "task", thread.Name())}, err
+// processes returns the processes that are known to use the pool. A process whose files cannot be read adds an
+// error, and is no blocker, because Release would kill it.
+func (s *scan) processes() (found []Blocker, _ error) {
+	ctx := context.Background() // each read has a timeout
+	files, err := s.findPoolFiles(ctx)
+	errs := []error{err}
+	err = s.reader.Walk(ctx, files, func(p procs.Process, inspectErr error) {
+		path, lookupErr := s.usedPath(p, files)
+		unknown := cmp.Or(inspectErr, lookupErr, p.Unread)
+		isBystander := path == "" && unknown == nil
+		if isBystander || procs.IsGone(inspectErr) {
+			return
 		}
-	}
-	return nil, err
+		name := s.reader.Command(p.PID)
+		switch isExempt, err := s.isExempt(p.PID, name); {
+		case isExempt, procs.IsGone(err):
+		case err == nil && path != "":
+			found = append(found, Blocker{p.PID, name, path})
+		default:
+			errs = append(errs, fmt.Errorf("cannot inspect %s (PID %d): %w", name, p.PID, cmp.Or(err, unknown)))
+		}
+	})
+	return found, errors.Join(append(errs, err)...)
 }
 
-// indexNamespace reads one table for each namespace and root, because a chroot hides mounts.
-func (s *scan) indexNamespace(task string, seen map[[2]string]bool) error {
-	namespace, namespaceErr := os.Readlink(filepath.Join(s.proc, task, "ns/mnt"))
-	root, rootErr := os.Readlink(filepath.Join(s.proc, task, "root"))
-	key := [2]string{namespace, root}
-	if err := errors.Join(namespaceErr, rootErr); err != nil || seen[key] {
-		return err
+func (s *scan) isExempt(pid int, command string) (bool, error) {
+	if pid == 1 || slices.Contains(exemptCommands, command) {
+		return true, nil
 	}
-	table, err := s.readTable(task)
-	s.index(table)
-	seen[key] = err == nil
-	return err
+	cgroups, err := s.reader.Cgroups(pid)
+	return exemptCgroups.Match(cgroups), err
 }
 
-// usedPath returns a file of the pool that the task uses, or "".
-func (s *scan) usedPath(task string) (string, error) {
-	files, err := os.ReadDir(filepath.Join(s.proc, task, "fd"))
-	if err != nil {
-		return "", err
-	}
-	links := []string{"cwd", "root", "exe"}
-	for _, f := range files {
-		links = append(links, "fd/"+f.Name())
-	}
-	for _, name := range links {
-		if path, err := s.linkedPath(filepath.Join(s.proc, task, name)); path != "" || err != nil && !isGone(err) {
-			return path, err
+// usedPath returns a file or a zvol of the pool that the process uses, or "".
+func (s *scan) usedPath(p procs.Process, files poolFiles) (_ string, failure error) {
+	for _, f := range p.Files {
+		isZvol, err := s.isPoolZvol(f.BlockDevice)
+		isUsed := isZvol || files.isOnPool(f)
+		if isUsed && f.Path != "" {
+			return f.Path, nil
 		}
+		failure = cmp.Or(failure, err)
 	}
-	return s.mappedPath(task)
-}
-
-// linkedPath returns the target of a link in /proc if it belongs to the pool, or "".
-func (s *scan) linkedPath(link string) (string, error) {
-	target, err := os.Readlink(link)
-	if err != nil || !filepath.IsAbs(target) {
-		return "", err
-	}
-	id, err := s.mountID(link)
-	if err != nil {
-		return "", err
-	}
-	m := s.byID[id]
-	inPool, err := s.isPoolMount(m)
-	if m != nil && (m.FSType == "devtmpfs" || m.FSType == "tmpfs") { // Elsewhere, stat can block.
-		inPool, err = s.isPoolNode(link)
-	}
-	if !inPool {
-		return "", err
-	}
-	return target, nil
-}
-
-// mappedPath returns a file of the pool that the task has mapped, or "".
-func (s *scan) mappedPath(task string) (string, error) {
-	maps, err := s.read(task, "maps")
-	if err != nil {
-		return "", err
-	}
-	for line := range strings.Lines(string(maps)) {
-		fields := strings.SplitN(line, " ", 6)
-		if len(fields) < 6 || fields[3] == "00:00" {
-			continue
-		}
-		var major, minor uint32
-		if _, err := fmt.Sscanf(fields[3], "%x:%x", &major, &minor); err != nil {
-			return "", fmt.Errorf("cannot parse mapping %q: %w", line, err)
-		}
-		m, path := s.byDevice[unix.Mkdev(major, minor)], strings.TrimSpace(fields[5])
-		inPool, err := s.isPoolMount(m)
-		if m != nil && m.FSType == "devtmpfs" && strings.HasPrefix(path, "/dev/zd") {
-			inPool, err = s.isPoolNode(path)
-		}
-		if inPool || err != nil {
-			return path, err
-		}
-	}
-	return "", nil
+	return "", failure
 }

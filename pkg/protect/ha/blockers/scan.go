@@ -1,26 +1,21 @@
 package blockers
 
 import (
-	"bytes"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 
-	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
 // scan is one search for the blockers of a pool.
 type scan struct {
 	host
 	pool  string
-	table []*mountinfo.Info // of the caller's namespace
-
-	// The maps cover all namespaces. Mount IDs are unique across namespaces.
-	byID     map[int]*mountinfo.Info
-	byDevice map[uint64]*mountinfo.Info
+	table []mount.Info // of the caller's namespace
 
 	zvols sync.Map // from a device number to a function that returns the cached dataset name
 }
@@ -34,14 +29,13 @@ func (h host) newScan(pool string) (*scan, error) {
 
 // newScanBelow also accepts a dataset, which then stands for the pool.
 func (h host) newScanBelow(pool string) (*scan, error) {
-	table, err := h.readTable("self")
+	table, err := h.readTable()
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the mount table: %w", err)
 	}
-	s := &scan{host: h, pool: pool, table: table, byID: map[int]*mountinfo.Info{}, byDevice: map[uint64]*mountinfo.Info{}}
-	s.index(table)
+	s := &scan{host: h, pool: pool, table: table}
 	for _, m := range table {
-		if m.Mountpoint != "/" {
+		if m.Target != "/" {
 			continue
 		}
 		if inPool, err := s.isPoolMount(m); err != nil {
@@ -53,36 +47,17 @@ func (h host) newScanBelow(pool string) (*scan, error) {
 	return s, nil
 }
 
-// read returns a file of a task. The task is a directory relative to /proc.
-func (h host) read(task, file string) ([]byte, error) {
-	return os.ReadFile(filepath.Join(h.proc, task, file))
-}
+func (h host) readTable() ([]mount.Info, error) { return mount.TableOf(h.reader.Dir + "/self") }
 
-func (h host) readTable(task string) ([]*mountinfo.Info, error) {
-	content, err := h.read(task, "mountinfo")
-	if err != nil {
-		return nil, err
-	}
-	return mountinfo.GetMountsFromReader(bytes.NewReader(content), nil)
-}
-
-func (s *scan) index(table []*mountinfo.Info) {
-	for _, m := range table {
-		s.byID[m.ID], s.byDevice[deviceOf(m)] = m, m
-	}
-}
-
-func deviceOf(m *mountinfo.Info) uint64 { return unix.Mkdev(uint32(m.Major), uint32(m.Minor)) }
+func deviceOf(m mount.Info) uint64 { return unix.Mkdev(uint32(m.Major), uint32(m.Minor)) }
 
 func (s *scan) isPoolDataset(name string) bool {
 	return name == s.pool || strings.HasPrefix(name, s.pool+"/") || strings.HasPrefix(name, s.pool+"@")
 }
 
-// isPoolMount reports whether m mounts a filesystem, snapshot or zvol of the pool. m may be nil.
-func (s *scan) isPoolMount(m *mountinfo.Info) (bool, error) {
+// isPoolMount reports whether m mounts a filesystem, snapshot or zvol of the pool.
+func (s *scan) isPoolMount(m mount.Info) (bool, error) {
 	switch {
-	case m == nil:
-		return false, nil
 	case m.FSType == "zfs":
 		return s.isPoolDataset(m.Source), nil
 	case m.FSType == "btrfs" && strings.HasPrefix(m.Source, "/dev/zd"): // Btrfs has anonymous device numbers.
@@ -107,7 +82,7 @@ func (s *scan) isPoolZvol(device uint64) (bool, error) {
 		return bounded(s.timeout, func() (string, error) { return s.zvolName(device) })
 	}))
 	name, err := lookup.(func() (string, error))()
-	if err != nil && !isGone(err) {
+	if err != nil && !procs.IsGone(err) {
 		return false, fmt.Errorf("cannot identify device %d:%d: %w", unix.Major(device), unix.Minor(device), err)
 	}
 	return s.isPoolDataset(name), nil

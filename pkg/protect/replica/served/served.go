@@ -178,7 +178,7 @@ func (s Pool) Subscribers() []string { return s.Directory.Subscribers(s.Pool.Nam
 
 // Objections does not pause any I/O.
 func (s Pool) Objections(ctx context.Context, nodes []string) []string {
-	if err := s.Controller.Publisher().Local().CheckMovable(s.Pool, nil); err != nil {
+	if err := s.Controller.Publisher().Local().CheckMovable(ctx, s.Pool, nil); err != nil {
 		return []string{err.Error()}
 	}
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
