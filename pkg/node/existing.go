@@ -42,8 +42,8 @@ func (s *Service) targetOf(n deviceNumber) (protocol string, t attach.Target, ok
 // before the last reboot never matches.
 func (s *Service) isVolumeDisk(n deviceNumber, rec *stagerecord.Stage) bool {
 	n = s.origin(n)
-	if rec.Target.IsLocal() {
-		return s.isLocalDisk(n, rec.Target)
+	if recognizer, ok := s.attacherOf(rec).(attach.DiskRecognizer); ok {
+		return recognizer.IsDiskOf(rec.Target, n.major, n.minor)
 	}
 	if _, t, ok := s.targetOf(n); ok {
 		return t.Key() == rec.Target.Key() && t.LUN == rec.Target.LUN
@@ -53,7 +53,7 @@ func (s *Service) isVolumeDisk(n deviceNumber, rec *stagerecord.Stage) bool {
 
 // isVolumeMount reports whether i is a mount of the volume's filesystem.
 func (s *Service) isVolumeMount(i mount.Info, rec *stagerecord.Stage) bool {
-	if rec.Kind() == volume.Filesystem && rec.Target.IsLocal() {
+	if rec.IsLocalDataset() {
 		return isDatasetMount(i, rec.Target) && i.Target != rec.Target.Share
 	}
 	if rec.Kind() == volume.Filesystem {

@@ -9,7 +9,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
 	"github.com/tarn-csi/tarn/pkg/linux/mount/kernel"
-	"github.com/tarn-csi/tarn/pkg/linux/zfs/zvoldev"
 )
 
 // Host provides the host operations that Mounter and Filesystems do not cover.
@@ -26,8 +25,6 @@ type Host interface {
 	// DeviceNumber returns the major and minor number of the device node at path. The path must
 	// be on a devtmpfs or tmpfs. DeviceNumber fails if the file is not a block device.
 	DeviceNumber(path string) (major, minor int, err error)
-	// ZvolAt returns the dataset of the zvol with a device number. It fails for any other device.
-	ZvolAt(major, minor int) (string, error)
 	// BootID returns an ID that changes with each boot. Records store this ID next to a device
 	// number, because a reboot makes the device number invalid.
 	BootID() (string, error)
@@ -56,11 +53,6 @@ func (t *Tools) SetReadOnly(ctx context.Context, device string, readOnly bool) e
 // DeviceNumber implements Host. It does not open the device.
 func (t *Tools) DeviceNumber(path string) (major, minor int, err error) {
 	return mount.DeviceNumber(path)
-}
-
-// ZvolAt implements Host.
-func (t *Tools) ZvolAt(major, minor int) (string, error) {
-	return zvoldev.DatasetAt(context.Background(), uint32(major), uint32(minor))
 }
 
 // BootID implements Host; see random(4).

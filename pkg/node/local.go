@@ -13,26 +13,32 @@ import (
 	"github.com/tarn-csi/tarn/pkg/datapath/local/localmount"
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
 	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // LocalAttacher attaches the volumes of this machine's own pools. local.Attacher implements it, and documents the methods.
 type LocalAttacher interface {
-	attach.Attacher
-	WhileGranted(ctx context.Context, t attach.Target, fn func() error) error
+	attach.Granter
+	attach.DiskRecognizer
 	Granted(volumeID string) (protocol string, t attach.Target, err error)
 	UnmountBesideReaders(ctx context.Context, volumeID, path string) (isUnmounted bool, err error)
 }
 
 // whileGranted calls fn, which may mount the volume. For a local volume, it checks what the server checks for any other.
 func (s *Service) whileGranted(ctx context.Context, rec *stagerecord.Stage, fn func() error) error {
+	granter, needsGrant := s.attacherOf(rec).(attach.Granter)
 	switch {
-	case !rec.Target.IsLocal():
+	case !needsGrant:
 		return fn()
 	case s.isOutdated(rec):
 		return fault.New(fault.Precondition, "a standby of pool %s was promoted, so this machine's copy of volume %s is outdated: stop all pods of the volume, wait until it is detached, and start them again", rec.Pool(), rec.VolumeID)
 	}
-	return s.local.WhileGranted(ctx, rec.Target, fn)
+	return granter.WhileGranted(ctx, rec.Target, fn)
+}
+
+// hasLostGrant reports whether the controller has already ended the use of a volume.
+func (s *Service) hasLostGrant(ctx context.Context, rec *stagerecord.Stage) bool {
+	granter, needsGrant := s.attacherOf(rec).(attach.Granter)
+	return needsGrant && errors.Is(granter.Reachable(ctx, rec.Target), fault.Precondition)
 }
 
 func otherWayError(staged *stagerecord.Stage) error {
@@ -58,7 +64,7 @@ func (s *Service) mountDataset(ctx context.Context, stage *stageOp) error {
 // coverTarget puts a placeholder beneath the target of a local dataset. Commands such as a failed `zpool export`
 // unmount each mount of a dataset, although its pod continues.
 func coverTarget(pub *publication) error {
-	if !pub.staged.Target.IsLocal() || pub.staged.Kind() != volume.Filesystem {
+	if !pub.staged.IsLocalDataset() {
 		return nil
 	}
 	return fence.Cover(pub.TargetPath)
@@ -111,17 +117,9 @@ func isPoolMount(table []mount.Info, i mount.Info, t attach.Target) bool {
 	}
 	home := mount.PlaceAt(table, t.Share)
 	return slices.ContainsFunc(table, func(own mount.Info) bool {
-		return (own.ID == i.ID || i.Follows(own)) && mount.PlaceOf(table, own) == home
+		isOrigin := own.ID == i.ID || i.Follows(own)
+		return isOrigin && mount.PlaceOf(table, own) == home
 	})
-}
-
-// isLocalDisk does not trust the recorded number, which another zvol gets after the volume's deletion.
-func (s *Service) isLocalDisk(n deviceNumber, t attach.Target) bool {
-	if n.major == 0 {
-		return false
-	}
-	dataset, err := s.host.ZvolAt(n.major, n.minor)
-	return err == nil && dataset == t.Dataset
 }
 
 // recoverLocal completes a lost stage record from the volume's grant. It returns false if the mount i, or the device n,
@@ -132,7 +130,8 @@ func (s *Service) recoverLocal(rec *stagerecord.Stage, i mount.Info, n deviceNum
 	}
 	found := *rec
 	var err error
-	if found.Protocol, found.Target, err = s.local.Granted(rec.VolumeID); err != nil || !found.Target.IsLocal() {
+	found.Protocol, found.Target, err = s.local.Granted(rec.VolumeID)
+	if err != nil || !found.Target.IsLocal() {
 		return false, err
 	}
 	if !s.isVolumeMount(i, &found) && !s.isVolumeDisk(n, &found) {

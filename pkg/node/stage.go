@@ -171,7 +171,7 @@ func (s *Service) attachAndMount(ctx context.Context, stage *stageOp) error {
 		return err
 	}
 	s.setDevice(&stage.Stage, d)
-	if stage.Kind() == volume.Filesystem && stage.Target.IsLocal() {
+	if stage.IsLocalDataset() {
 		return s.mountDataset(ctx, stage)
 	}
 	if stage.Kind() == volume.Filesystem {

@@ -121,7 +121,7 @@ func (stage *stageOp) applyCapability(c volume.Capability, attributes map[string
 	switch {
 	case stage.Kind() == volume.Filesystem && volume.NFSAccepts(stage.FSType):
 		stage.FSType = fsTypeNFS
-		if stage.Target.IsLocal() {
+		if stage.IsLocalDataset() {
 			stage.FSType = localmount.FSType
 		}
 	case stage.Kind() == volume.Filesystem:

@@ -9,7 +9,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/datapath/local/fence"
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
 	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // datasetDir returns where a local dataset is staged. It cannot be the staging path itself, because the kubelet
@@ -18,7 +17,7 @@ func datasetDir(stagingPath string) string { return filepath.Join(stagingPath, "
 
 // mountPathOf returns where a volume is staged.
 func mountPathOf(rec *stagerecord.Stage) string {
-	if rec.Target.IsLocal() && rec.Kind() == volume.Filesystem {
+	if rec.IsLocalDataset() {
 		return datasetDir(rec.StagingPath)
 	}
 	return rec.StagingPath

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -107,8 +106,7 @@ func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) err
 
 // checkUnused returns an error if the volume is mounted anywhere but at its staging path.
 func (s *Service) checkUnused(ctx context.Context, rec *stagerecord.Stage) error {
-	// The controller has already ended the use of such a dataset, whose own mount point may have changed since.
-	if rec.Target.IsLocal() && s.local != nil && errors.Is(s.local.Reachable(ctx, rec.Target), fault.Precondition) {
+	if s.hasLostGrant(ctx, rec) { // the dataset's own mount point may have changed since
 		return nil
 	}
 	path, err := s.findOtherMount(ctx, rec, true)

@@ -56,6 +56,9 @@ func (r *Stage) Pool() string {
 // Kind returns the kind of the volume, or zero if its protocol is unknown.
 func (r *Stage) Kind() volume.Kind { return volume.KindOf(r.Protocol) }
 
+// IsLocalDataset reports whether the volume is a filesystem that the node mounts from its own pool.
+func (r *Stage) IsLocalDataset() bool { return r.Target.IsLocal() && r.Kind() == volume.Filesystem }
+
 // IsBlock reports whether the volume is staged as a raw device.
 func (r *Stage) IsBlock() bool { return r.Type == volume.Block.String() }
 

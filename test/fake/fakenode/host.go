@@ -102,8 +102,5 @@ func (n *Node) DeviceNumber(path string) (major, minor int, err error) {
 	return num.Major, num.Minor, nil
 }
 
-// ZvolAt implements node.Host. The fake node has no zvols.
-func (n *Node) ZvolAt(int, int) (string, error) { return "", errors.New("not a zvol") }
-
 // BootID implements node.Host.
 func (n *Node) BootID() (string, error) { return n.boot, nil }

@@ -17,7 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// Attacher implements attach.Attacher and attach.Severer for filesystems and disks.
+// Attacher implements attach.Granter, attach.DiskRecognizer and attach.Severer for filesystems and disks.
 type Attacher struct {
 	// Node is the name of this node.
 	Node  string
@@ -44,14 +44,16 @@ func targetOf(g grant.Grant) attach.Target {
 func (a Attacher) check(g grant.Grant, t attach.Target) error {
 	current, err := zfs.ImportID(t.Dataset)
 	isCurrent := g.Import != "" && g.Import == current && g.Node == a.Node
-	isSame := g.Dataset == t.Dataset && g.Serial == t.Serial && g.Mountpoint == t.Share && g.ReadOnly == t.ReadOnly
-	if err != nil || isCurrent && isSame {
+	isSameVolume := g.Dataset == t.Dataset && g.Serial == t.Serial
+	isSameUse := g.Mountpoint == t.Share && g.ReadOnly == t.ReadOnly
+	isGranted := isCurrent && isSameVolume && isSameUse
+	if err != nil || isGranted {
 		return err
 	}
 	return fault.New(fault.Precondition, "no controller on this machine grants local access to volume %s: wait until the controller has started, or publish the volume again", t.VolumeID)
 }
 
-// WhileGranted calls fn if the controller grants the target, and keeps the controller from unpublishing it meanwhile.
+// WhileGranted implements attach.Granter.
 // An orchestrator can repeat a publish context long after the volume has gone to another node.
 func (a Attacher) WhileGranted(ctx context.Context, t attach.Target, fn func() error) error {
 	return a.Fence.Grants.Use(ctx, t.VolumeID, func(g grant.Grant) error {
@@ -89,6 +91,15 @@ func (a Attacher) Find(ctx context.Context, t attach.Target) (attach.Device, boo
 	}
 	d, err := a.Attach(ctx, t, nil)
 	return d, err == nil, err
+}
+
+// IsDiskOf reads the name of the zvol, because another one gets its number after the volume's deletion.
+func (Attacher) IsDiskOf(t attach.Target, major, minor int) bool {
+	if major == 0 {
+		return false
+	}
+	dataset, err := zvoldev.DatasetAt(context.Background(), uint32(major), uint32(minor))
+	return err == nil && dataset == t.Dataset
 }
 
 // UnmountBesideReaders calls the fence's method of that name. It does nothing for a volume without a grant.
