@@ -138,6 +138,7 @@ const repairAdvice = "repair it with e2fsck or xfs_repair, restore a snapshot, o
 // interruption.
 func decideDisk(stage *stageOp, state diskState) (diskAction, error) {
 	i, c := state.mounted, state.content
+	isHalfFormatted := c.FSType == "" && stage.State == stagerecord.StateFormatting
 	switch {
 	case i != nil && i.FSType != stage.FSType:
 		return "", fault.New(fault.Precondition, "volume %s is already mounted at %s with fs type %s, so it cannot be staged with fs type %s", stage.VolumeID, i.Target, i.FSType, stage.FSType)
@@ -147,7 +148,7 @@ func decideDisk(stage *stageOp, state diskState) (diskAction, error) {
 			stage.VolumeID, i.Target)
 	case i != nil:
 		return shareFilesystem, nil
-	case c.Blank, c.FSType == "" && stage.State == stagerecord.StateFormatting:
+	case c.Blank, isHalfFormatted:
 		return decideFormat(stage, state)
 	case c.FSType == "":
 		return "", fault.New(fault.Precondition,
@@ -165,10 +166,11 @@ func decideDisk(stage *stageOp, state diskState) (diskAction, error) {
 // error if the disk has contained data before, or if the volume is read-only.
 func decideFormat(stage *stageOp, state diskState) (diskAction, error) {
 	var why string
+	hasNothingToResume := stage.format == volume.FormatResume && stage.State != stagerecord.StateFormatting
 	switch {
 	case state.hadFilesystem:
 		why = "it had a filesystem before"
-	case stage.format == volume.FormatNever, stage.format == volume.FormatResume && stage.State != stagerecord.StateFormatting:
+	case stage.format == volume.FormatNever, hasNothingToResume:
 		why = "it was written before or copied from a snapshot or volume"
 	case stage.noWrites:
 		return "", fault.New(fault.Precondition, "volume %s has no filesystem and is read-only: publish it writable once to format it", stage.VolumeID)

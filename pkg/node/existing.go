@@ -16,7 +16,8 @@ type deviceNumber struct{ major, minor int }
 // isDeviceBind reports whether the mount looks like a bind mount of a device node. The
 // source of such a mount is a path inside a devtmpfs or tmpfs.
 func isDeviceBind(i mount.Info) bool {
-	return (i.FSType == "devtmpfs" || i.FSType == "tmpfs") && i.Root != "/"
+	canHoldDevices := i.FSType == "devtmpfs" || i.FSType == "tmpfs"
+	return canHoldDevices && i.Root != "/"
 }
 
 // targetOf returns the protocol and the target that a device currently belongs to. A device
@@ -171,7 +172,13 @@ func (s *Service) findOtherMount(ctx context.Context, rec *stagerecord.Stage, de
 	}
 	for _, i := range table {
 		staged := slices.ContainsFunc(mounts, func(h mount.Info) bool { return h.ID == i.ID || mount.IsPropagatedCopy(table, h, i) })
-		if !staged && !isPoolMount(table, i, rec.Target) && (s.isVolumeMount(i, rec) || deviceBinds && s.isVolumeDeviceBind(i, rec)) {
+		if staged || isPoolMount(table, i, rec.Target) {
+			continue
+		}
+		if s.isVolumeMount(i, rec) {
+			return i.Target, nil
+		}
+		if deviceBinds && s.isVolumeDeviceBind(i, rec) {
 			return i.Target, nil
 		}
 	}
@@ -228,7 +235,8 @@ func (s *Service) checkUnclaimed(rec *stagerecord.Stage, i mount.Info) error {
 		return err
 	}
 	for _, other := range all {
-		if other.VolumeID != rec.VolumeID && other.Protocol == rec.Protocol && other.Source == rec.Source && other.Target.Key() == rec.Target.Key() {
+		isSameStorage := other.Protocol == rec.Protocol && other.Source == rec.Source && other.Target.Key() == rec.Target.Key()
+		if isSameStorage && other.VolumeID != rec.VolumeID {
 			return foreignMountError(i, "which is volume "+other.VolumeID)
 		}
 	}

@@ -126,7 +126,8 @@ func (s *Service) checkStagingPathOwner(r *ExpandRequest) error {
 // in bytes.
 func (s *Service) waitForSize(ctx context.Context, r *stagerecord.Stage, d attach.Device, required int64) (int64, error) {
 	size, err := s.filesystems.SizeBytes(d.Path)
-	if err != nil || required > 0 && size >= required {
+	isLargeEnough := required > 0 && size >= required
+	if err != nil || isLargeEnough {
 		return size, err
 	}
 	a, err := s.attacher(r)
@@ -157,7 +158,8 @@ func (s *Service) growMounted(ctx context.Context, r *stagerecord.Stage, d attac
 		return err
 	}
 	at := slices.IndexFunc(table, func(i mount.Info) bool {
-		return s.isVolumeMount(i, r) && i.Root == "/" && !i.ReadOnly() && !isFilesystemReadOnly(i)
+		isWritable := !i.ReadOnly() && !isFilesystemReadOnly(i)
+		return s.isVolumeMount(i, r) && i.Root == "/" && isWritable
 	})
 	if at < 0 {
 		return fault.New(fault.Precondition, "the filesystem of volume %s is mounted read-only and cannot be grown: stage it writable", r.VolumeID)

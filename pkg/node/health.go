@@ -75,7 +75,10 @@ func (s *Service) VolumeHealth(ctx context.Context, r HealthRequest) ([]volume.C
 		return nil, err
 	}
 	mounted := func(st *stagerecord.Stage, path string) bool {
-		return slices.ContainsFunc(table, func(i mount.Info) bool { return (path == "" || i.Target == path) && s.isVolumeMount(i, st) })
+		return slices.ContainsFunc(table, func(i mount.Info) bool {
+			isAtPath := path == "" || i.Target == path
+			return isAtPath && s.isVolumeMount(i, st)
+		})
 	}
 	for _, st := range staged {
 		if !st.IsBlock() && st.StagingPath != "" && !mounted(st, mountPathOf(st)) {

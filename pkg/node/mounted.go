@@ -58,7 +58,9 @@ func (s *Service) findMountedVolume(ctx context.Context, volumeID, path string) 
 	}
 	p := &mountedVolume{mount: mounts[len(mounts)-1]}
 	for _, r := range records {
-		if r.IsBlock() && s.isVolumeDeviceBind(p.mount, r) || !r.IsBlock() && s.isVolumeMount(p.mount, r) {
+		isItsDevice := r.IsBlock() && s.isVolumeDeviceBind(p.mount, r)
+		isItsFilesystem := !r.IsBlock() && s.isVolumeMount(p.mount, r)
+		if isItsDevice || isItsFilesystem {
 			p.record = r
 			return p, nil
 		}

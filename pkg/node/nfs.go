@@ -34,7 +34,8 @@ type NFSForwarder interface {
 // contains the storage host's own address.
 func (s *Service) mountNFS(ctx context.Context, stage *stageOp, direct string) error {
 	mountFrom := func(source string) error {
-		if stage.Source = source; source == direct {
+		stage.Source = source
+		if source == direct {
 			stage.Target.Pool = ""
 		}
 		if err := s.records.SaveStage(&stage.Stage); err != nil {
@@ -65,7 +66,8 @@ func (s *Service) recoverNFS(rec *stagerecord.Stage, i mount.Info) bool {
 // fields, because the context does not contain that address. mounts lists the mounts at the
 // staging path.
 func (s *Service) recoverForwarded(rec *stagerecord.Stage, mounts []mount.Info) error {
-	if s.forwarder == nil || rec.Protocol != volume.NFS || rec.Source != "" || len(mounts) == 0 {
+	mayBeForwarded := s.forwarder != nil && rec.Protocol == volume.NFS
+	if !mayBeForwarded || rec.Source != "" || len(mounts) == 0 {
 		return nil
 	}
 	source := mounts[len(mounts)-1].Source

@@ -153,16 +153,20 @@ type Service struct {
 
 // New returns a Service and prepares its state directory.
 func New(cfg Config) (*Service, error) {
+	canAttach := len(cfg.Attachers) > 0 || cfg.Local != nil
+	hasTools := cfg.Mounter != nil && cfg.Filesystems != nil && cfg.Host != nil
 	switch {
 	case cfg.NodeID.Name == "":
 		return nil, fault.New(fault.Invalid, "the node name is missing")
 	case !filepath.IsAbs(cfg.StateDir):
 		return nil, fault.New(fault.Invalid, "state directory %q is not an absolute path", cfg.StateDir)
-	case len(cfg.Attachers) == 0 && cfg.Local == nil || cfg.Mounter == nil || cfg.Filesystems == nil || cfg.Host == nil:
+	case !canAttach || !hasTools:
 		return nil, fault.New(fault.Invalid, "the node service needs at least one protocol, a mounter, and filesystem and host tools")
 	}
 	for protocol, a := range cfg.Attachers {
-		if _, isDisk := a.(attach.DiskAttacher); protocol != filesystemProtocol && (!isDisk || volume.KindOf(protocol) != volume.Disk) {
+		_, attachesDisks := a.(attach.DiskAttacher)
+		servesDisks := attachesDisks && volume.KindOf(protocol) == volume.Disk
+		if protocol != filesystemProtocol && !servesDisks {
 			return nil, fault.New(fault.Invalid, "the node service cannot use protocol %s: it needs NFS, or a disk protocol with a disk attacher", protocol)
 		}
 	}

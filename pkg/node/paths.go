@@ -36,7 +36,8 @@ func (v Staged) RestorePaths(ctx context.Context, listed *stagerecord.Stage) err
 		if keeper == nil {
 			return err
 		}
-		if err = keeper.RestorePaths(ctx, r.Target); !v.s.isOutdated(r) {
+		err = keeper.RestorePaths(ctx, r.Target)
+		if !v.s.isOutdated(r) {
 			return err
 		}
 		// The promotion can have missed the new path.
@@ -75,7 +76,8 @@ func (s *Service) pathsHealth(ctx context.Context, list *conditions, staged []*s
 		}
 		all = append(all, portals...)
 	}
-	if slices.Sort(all); len(all) > 0 {
+	slices.Sort(all)
+	if len(all) > 0 {
 		list.add(volume.Degraded, "PathsMissing", "no path to %s works: I/O uses the other paths", strings.Join(slices.Compact(all), ", "))
 	}
 	return nil

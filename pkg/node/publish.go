@@ -52,7 +52,8 @@ func (s *Service) publish(ctx context.Context, req *PublishRequest) error {
 	if err != nil {
 		return err
 	}
-	if len(req.PublishContext) > 0 && (req.PublishContext[volume.KeyDataset] != "") != staged.Target.IsLocal() {
+	wantsLocal := req.PublishContext[volume.KeyDataset] != ""
+	if len(req.PublishContext) > 0 && wantsLocal != staged.Target.IsLocal() {
 		return otherWayError(staged)
 	}
 	return s.whileGranted(ctx, staged, func() error { return s.publishStaged(ctx, req, staged, known) })
@@ -136,10 +137,12 @@ func (s *Service) newPublication(ctx context.Context, req *PublishRequest, stage
 	}
 	pub.staged = staged
 	fsType := req.Capability.FSType
+	namesFSType := fsType != "" && !pub.IsBlock()
+	isAcceptedForNFS := volume.NFSAccepts(fsType) && staged.Kind() == volume.Filesystem
 	switch {
 	case staged.Type != pub.Type:
 		return nil, fault.New(fault.Precondition, "volume %s is staged with access type %s and cannot be published with access type %s: stage it with the requested type first", pub.VolumeID, staged.Type, pub.Type)
-	case fsType != "" && !pub.IsBlock() && fsType != staged.FSType && !(volume.NFSAccepts(fsType) && staged.Kind() == volume.Filesystem):
+	case namesFSType && fsType != staged.FSType && !isAcceptedForNFS:
 		return nil, fault.New(fault.Precondition, "volume %s is staged with fs type %s and cannot be published with a different fs type: stage it with the requested type first", pub.VolumeID, staged.FSType)
 	}
 	pub.FSType = staged.FSType
@@ -250,7 +253,10 @@ func (s *Service) bind(ctx context.Context, pub *publication) error {
 	if err != nil {
 		return err
 	}
-	if mounts = abovePlaceholder(mounts); len(mounts) != 1 || !s.isPublicationMount(mounts[0], &pub.Publish) || !pub.IsBlock() && isBindReadOnly(mounts[0]) != pub.bindReadOnly {
+	mounts = abovePlaceholder(mounts)
+	isOnlyMount := len(mounts) == 1 && s.isPublicationMount(mounts[0], &pub.Publish)
+	hasWrongAccess := isOnlyMount && !pub.IsBlock() && isBindReadOnly(mounts[0]) != pub.bindReadOnly
+	if !isOnlyMount || hasWrongAccess {
 		return s.notStagedError(pub, "the new bind mount does not match the volume")
 	}
 	return nil

@@ -28,8 +28,10 @@ func (s *Service) isPublicationMount(i mount.Info, rec *stagerecord.Publish) boo
 		// Compare the filesystem type in addition to the device number. Filesystems without a disk,
 		// such as NFS, get a temporary device number that the kernel can reuse for an unrelated
 		// mount.
-		sameType := i.FSType == rec.FSType || volume.IsNFSFilesystem(i.FSType) && rec.FSType == fsTypeNFS
-		return sameType && i.Major == rec.Major && i.Minor == rec.Minor && i.Root == rec.Root
+		areBothNFS := volume.IsNFSFilesystem(i.FSType) && rec.FSType == fsTypeNFS
+		isSameType := i.FSType == rec.FSType || areBothNFS
+		isSameDevice := i.Major == rec.Major && i.Minor == rec.Minor
+		return isSameType && isSameDevice && i.Root == rec.Root
 	}
 	if !isDeviceBind(i) {
 		return false
@@ -44,8 +46,12 @@ func (s *Service) isPublicationMount(i mount.Info, rec *stagerecord.Publish) boo
 // the caller must recreate the mount.
 func (s *Service) checkExistingPublish(pub *publication, old *stagerecord.Publish, mounts []mount.Info) (done bool, err error) {
 	for _, i := range mounts {
-		ours := old != nil && s.isPublicationMount(i, old) || s.isPublicationMount(i, &pub.Publish) || s.isVolumeMount(i, pub.staged) || s.isVolumeDeviceBind(i, pub.staged)
-		if !ours && !fence.IsPlaceholder(i) {
+		switch {
+		case old != nil && s.isPublicationMount(i, old):
+		case s.isPublicationMount(i, &pub.Publish):
+		case s.isVolumeMount(i, pub.staged), s.isVolumeDeviceBind(i, pub.staged):
+		case fence.IsPlaceholder(i):
+		default:
 			return false, s.targetInUseError(pub, i)
 		}
 	}
@@ -114,7 +120,9 @@ func (s *Service) checkOtherPublications(ctx context.Context, pub *publication) 
 				pub.VolumeID, o.TargetPath, o.ReadOnly, o.Mode)
 		}
 	}
-	if pub.IsBlock() && !pub.ReadOnly && !pub.staged.WriteProtected && slices.ContainsFunc(stale, func(o *stagerecord.Publish) bool { return o.DeviceReadOnly }) {
+	needsWritableDevice := pub.IsBlock() && !pub.ReadOnly && !pub.staged.WriteProtected
+	wasLeftReadOnly := slices.ContainsFunc(stale, func(o *stagerecord.Publish) bool { return o.DeviceReadOnly })
+	if needsWritableDevice && wasLeftReadOnly {
 		// An unpublish was interrupted after the unmount and left the device read-only.
 		return s.host.SetReadOnly(ctx, pub.source, false)
 	}

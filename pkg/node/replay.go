@@ -31,7 +31,8 @@ func (s *Service) mountSource(ctx context.Context, stage *stageOp, source string
 func (s *Service) mountReader(ctx context.Context, stage *stageOp, device string) error {
 	var refused error
 	if stage.WriteProtected {
-		if refused = s.mountSource(ctx, stage, device); refused == nil || ctx.Err() != nil {
+		refused = s.mountSource(ctx, stage, device)
+		if refused == nil || ctx.Err() != nil {
 			return refused
 		}
 	}
