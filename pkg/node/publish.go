@@ -254,9 +254,9 @@ func (s *Service) bind(ctx context.Context, pub *publication) error {
 		return err
 	}
 	mounts = abovePlaceholder(mounts)
-	isOnlyMount := len(mounts) == 1 && s.isPublicationMount(mounts[0], &pub.Publish)
-	hasWrongAccess := isOnlyMount && !pub.IsBlock() && isBindReadOnly(mounts[0]) != pub.bindReadOnly
-	if !isOnlyMount || hasWrongAccess {
+	hasOnlyOurMount := len(mounts) == 1 && s.isPublicationMount(mounts[0], &pub.Publish)
+	hasWrongAccess := hasOnlyOurMount && !pub.IsBlock() && isBindReadOnly(mounts[0]) != pub.bindReadOnly
+	if !hasOnlyOurMount || hasWrongAccess {
 		return s.notStagedError(pub, "the new bind mount does not match the volume")
 	}
 	return nil

@@ -33,12 +33,12 @@ const maxPath = 4095
 // CheckPath returns an error unless path is clean and absolute. label names the path in the
 // error, such as "target path".
 func CheckPath(label, path string) error {
-	isClean := filepath.IsAbs(path) && filepath.Clean(path) == path
+	isCleanAbsolute := filepath.IsAbs(path) && filepath.Clean(path) == path
 	isUsable := path != "/" && len(path) <= maxPath && !strings.ContainsRune(path, 0)
 	switch {
 	case path == "":
 		return fault.New(fault.Invalid, "the %s is missing", label)
-	case !isClean || !isUsable:
+	case !isCleanAbsolute || !isUsable:
 		return fault.New(fault.Invalid, "%s %q is not a clean absolute path", label, volume.Printable(path))
 	}
 	return nil

@@ -98,13 +98,13 @@ func (m Machine) hostIDs() (ids []string) {
 
 func (m Machine) selectHosts(b Bundle, from string) (selected []machines.Secrets, _ error) {
 	own, saved := m.hostIDs(), slices.Sorted(maps.Keys(b.Hosts))
-	isOneToOne := len(saved) == 1 && own != nil
+	hasOneSavedHost, canStoreKeys := len(saved) == 1, own != nil
 	switch {
 	case from != "" && !slices.Contains(saved, from):
 		return nil, fmt.Errorf("--from is %q: use one of %q", from, saved)
 	case from != "":
 		own = []string{from}
-	case isOneToOne && (saved[0] == "" || own[0] == ""):
+	case hasOneSavedHost && canStoreKeys && (saved[0] == "" || own[0] == ""):
 		own = saved // one side has no list of hosts, and so no names
 	}
 	for _, id := range saved {

@@ -96,9 +96,9 @@ func (w *snapshotWatch) poll(ctx context.Context) error {
 	sum, count := w.all.set(w.name, w.held)
 	// The trash need not yield while the pool lacks its headroom only because of the snapshots.
 	w.pauseEvictions(sum > 0 && w.last.available+sum >= w.last.headroom())
-	holdTooMuch := sum > g.snapshotAllowance(p, w.last, sum)
+	allHoldTooMuch := sum > g.snapshotAllowance(p, w.last, sum)
 	isAmongLargest := w.held*count >= sum
-	if holdTooMuch && isAmongLargest {
+	if allHoldTooMuch && isAmongLargest {
 		w.cancel(g.exhausted(p, fmt.Errorf("it was stopped, because its snapshot holds %s and pool %q has only %s of space left", rounded(w.held), p.Name, rounded(w.last.available))))
 	}
 	return nil

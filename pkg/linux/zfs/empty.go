@@ -45,8 +45,8 @@ func isEmptyRoot(dir string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	hasOnlySnapshots := len(entries) == 1 && entries[0].Name() == ".zfs"
-	return len(entries) == 0 || hasOnlySnapshots, nil
+	hasOnlyControlDir := len(entries) == 1 && entries[0].Name() == ".zfs"
+	return len(entries) == 0 || hasOnlyControlDir, nil
 }
 
 // probePrefix is the name prefix of the temporary zvol that BlankBytes creates for

@@ -28,8 +28,8 @@ func newAsker(cluster string, list Volumes) (a asker) {
 
 // owns reports whether the asker has chosen a volume. One without a known cluster counts if it is from the asker's pools.
 func (a asker) owns(c reassign.Candidate) bool {
-	isOnlyBackup := c.Place == record.InBackup && c.Backup.Loss == ""
-	isOnlyInRepository := isOnlyBackup || c.Place == record.Lost
+	isUnknownToPools := c.Place == record.InBackup && c.Backup.Loss == ""
+	isOnlyInRepository := isUnknownToPools || c.Place == record.Lost
 	if isCommand := len(a.clusters) == 0; isCommand || c.Choice.Cluster == "" {
 		return !isOnlyInRepository || c.Backup.Standing == reassign.Own
 	}

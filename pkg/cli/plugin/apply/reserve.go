@@ -65,9 +65,9 @@ func (p *Plan) reservations(ctx context.Context, claim volume.Owner) ([]kubectl.
 	}
 	return slices.DeleteFunc(slices.Clone(p.volumes), func(pv kubectl.Volume) bool {
 		ref := pv.Spec.ClaimRef
-		isUnbound := !pv.IsDeleted() && ref.UID == ""
+		isAvailable := !pv.IsDeleted() && ref.UID == ""
 		namesClaim := ref.Namespace == claim.Namespace && ref.Name == claim.Claim
-		return !isUnbound || !namesClaim
+		return !isAvailable || !namesClaim
 	}), nil
 }
 

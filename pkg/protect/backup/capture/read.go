@@ -124,8 +124,8 @@ func (r *run) saveDevice(ctx context.Context, it *item, snapshot string, device 
 		}.Save(ctx)
 		if err == nil {
 			isCleanAudit := b.Audits.Last.Equal(b.Time) && !b.Audits.HasRecentMismatch(b.Time)
-			continuesPrevious := isCleanAudit || b.Segments.IsIncremental
-			if !it.mayDiffer() && b.IsComplete() && continuesPrevious {
+			agreesWithPrevious := isCleanAudit || b.Segments.IsIncremental
+			if !it.mayDiffer() && b.IsComplete() && agreesWithPrevious {
 				b.SameAs = it.series.Sound().Newest().Content()
 			}
 			b.FullRead = b.Segments.FullRead

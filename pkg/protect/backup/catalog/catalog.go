@@ -75,10 +75,10 @@ func newCatalog(contents Contents, acceptsLoss bool) *Catalog {
 				if tags := c.Data[b.Data]; tags != nil {
 					b.Segments = segmentsOf(tags)
 				}
-				isCorrupt := damaged[b.Data] && !acceptsLoss
+				countsAsCorrupt := damaged[b.Data] && !acceptsLoss
 				isGone := c.Data[b.Data] == nil
 				seen[b.ID()] = true
-				c.series[b.UUID] = append(c.series[b.UUID], Entry{Backup: b, Damaged: isCorrupt || isGone})
+				c.series[b.UUID] = append(c.series[b.UUID], Entry{Backup: b, Damaged: countsAsCorrupt || isGone})
 			}
 		}
 	}
