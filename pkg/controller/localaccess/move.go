@@ -24,7 +24,12 @@ func (l *Local) inUse(p *pool.Pool, records []*record.Volume) ([]grant.Grant, er
 	for _, r := range records {
 		isListed := slices.ContainsFunc(list, func(g grant.Grant) bool { return g.VolumeID == r.ID.String() })
 		isForeign, hostErr := l.IsFromOtherHost(p, r)
-		if err = errors.Join(err, hostErr); r.ID.Pool == p.Name && !isListed && (r.LocalNode() != "" && !isForeign || l.HasGrant(r)) {
+		err = errors.Join(err, hostErr)
+		if r.ID.Pool != p.Name || isListed {
+			continue
+		}
+		isPublishedHere := r.LocalNode() != "" && !isForeign
+		if isPublishedHere || l.HasGrant(r) {
 			list = append(list, grantOf(p, r))
 		}
 	}

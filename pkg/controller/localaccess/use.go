@@ -91,7 +91,12 @@ func (l *Local) MayHaveUsers(r *record.Volume) bool {
 	case r.LocalNode() != "" || l.HasGrant(r):
 		return true
 	}
-	return l.IsWanted(r) && (len(r.Publications) == 0 || r.Err != nil) && !record.IsUnused(r.Dataset) && (l.IsOnlyWay || isForOneNode(r))
+	isPublishedRemotely := len(r.Publications) > 0 && r.Err == nil
+	if !l.IsWanted(r) || isPublishedRemotely || record.IsUnused(r.Dataset) {
+		return false
+	}
+	wouldBeLocal := l.IsOnlyWay || isForOneNode(r)
+	return wouldBeLocal
 }
 
 func isForOneNode(r *record.Volume) bool {

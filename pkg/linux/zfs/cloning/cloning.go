@@ -16,8 +16,11 @@ import (
 // Subject names the risk in `tarn check` and among the problems.
 const Subject = "block cloning"
 
-// Feature is the property of a ZFS pool that has the value Disabled if the pool cannot clone; see zpool-features(7).
-const Feature, Disabled = "feature@block_cloning", "disabled"
+// Feature is the property of a ZFS pool that allows block cloning; see zpool-features(7).
+const Feature = "feature@block_cloning"
+
+// Disabled is the value of Feature in a pool that cannot clone blocks.
+const Disabled = "disabled"
 
 // Risk describes the fault. It is zero on a safe host.
 type Risk struct {
