@@ -67,7 +67,7 @@ func (h Host) processes() procs.Reader {
 // programs that do not open the device exclusively, such as virtual machines.
 //
 // It skips udev, which briefly opens a device after every change. Unlike ProcessUser, it judges a process that hangs
-// by the files that could be read, which include all in /dev. Otherwise any hung process would block every zvol.
+// by the files that could be read, which include all open ones in /dev. Otherwise any hung process would block every zvol.
 func (h Host) openerOf(ctx context.Context, node string) (opener string, _ error) {
 	major, minor, isBlock := h.Number(node)
 	if !isBlock {

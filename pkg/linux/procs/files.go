@@ -31,8 +31,9 @@ type File struct {
 
 // link is a link in /proc that leads to a file of a process.
 type link struct {
-	path         string
-	mappedDevice uint64
+	path string
+	// mapping is zero for an open file.
+	mapping Mapping
 }
 
 func (r Reader) openFiles(task string, filter Filter) ([]File, error) {
@@ -65,9 +66,25 @@ func (r Reader) mappedFiles(task string, filter Filter) ([]File, error) {
 		if _, err := fmt.Sscanf(addresses, "%x-%x", &from, &to); err != nil {
 			return nil, fmt.Errorf("cannot parse the mapping %q: %w", line, err)
 		}
-		links = append(links, link{fmt.Sprintf("%s/map_files/%x-%x", task, from, to), m.Device})
+		links = append(links, link{fmt.Sprintf("%s/map_files/%x-%x", task, from, to), m})
 	}
-	return r.linkedFiles(links, filter)
+	return r.linkedMappings(links, filter)
+}
+
+// linkedMappings follows no link after a timeout, because even readlink(2) waits for the process's lock there
+// (map_files_get_link in fs/proc/base.c). The remaining files have only the facts of their mappings.
+func (r Reader) linkedMappings(links []link, filter Filter) (files []File, timeout error) {
+	for _, l := range links {
+		if timeout == nil {
+			var found []File
+			found, timeout = r.linkedFiles([]link{l}, filter)
+			files = append(files, found...)
+		}
+		if known := (File{Path: l.mapping.Path, MappedDevice: l.mapping.Device}); timeout != nil && filter.Has(known) {
+			files = append(files, known)
+		}
+	}
+	return files, timeout
 }
 
 func parseMapping(line string) (addresses string, _ Mapping, _ error) {
@@ -114,7 +131,7 @@ func (r Reader) linkedFile(l link, filter Filter) *File {
 		stat = r.Stat
 	}
 	file, exists := stat(l.path)
-	file.MappedDevice = l.mappedDevice
+	file.MappedDevice = l.mapping.Device
 	if !exists || !filter.Has(file) {
 		return nil
 	}

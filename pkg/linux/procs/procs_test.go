@@ -171,6 +171,27 @@ func TestHungFileHidesNoDevice(t *testing.T) {
 	})
 }
 
+// Each link in map_files waits for the same lock, even in readlink(2).
+func TestNoMappingIsFollowedAfterATimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := Reader{Dir: t.TempDir(), Timeout: time.Second}
+		dir := fakeProcess(t, r, 7)
+		maps := "1-2 rw-s 0 00:01 3 /dev/zero\n3-4 rw-s 0 00:01 4 /dev/zero\n"
+		must(t, os.WriteFile(dir+"/maps", []byte(maps), 0o600), os.Symlink("/dev/zero", dir+"/map_files/3-4"))
+		r.Stat = func(link string) (File, bool) {
+			if strings.Contains(link, "/map_files/") {
+				<-t.Context().Done()
+			}
+			return File{}, false
+		}
+		start := time.Now()
+		p, err := r.Inspect(7, Devices{1: "sda"})
+		if err != nil || !errors.Is(p.Unread, ErrTimeout) || time.Since(start) != r.Timeout {
+			t.Errorf("got %+v after %s: %v", p, time.Since(start), err)
+		}
+	})
+}
+
 func TestWalkMountsReadsEachViewOnce(t *testing.T) {
 	r := Reader{Dir: t.TempDir(), Timeout: time.Minute}
 	for pid, root := range map[int]string{6: "/", 7: "/", 8: "/jail"} {
