@@ -35,7 +35,7 @@ type Reader struct {
 	Timeout time.Duration
 	// WalksCaller makes a walk include the calling process.
 	WalksCaller bool
-	// Stat is nil, except in tests. It returns the mount, the devices and the type of the file behind a link.
+	// Stat returns the facts of the file behind a link that the filter needs. If it is nil, statx(2) returns all.
 	Stat func(link string) (_ File, exists bool)
 }
 

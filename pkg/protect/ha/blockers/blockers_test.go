@@ -32,6 +32,9 @@ type files map[string]string
 // absent is the value of a file that does not exist.
 const absent = "-"
 
+// deadFile is a file on which stat(2) hangs.
+const deadFile = "/nas/file"
+
 // fake is a kernel with /proc in a temporary directory. zd0 belongs to tank, and zd16 to tank2.
 type fake struct {
 	t          *testing.T
@@ -52,7 +55,7 @@ func must(t *testing.T, err error) {
 func newFake(t *testing.T, mounts string) (*fake, host) {
 	f := &fake{t: t, dir: t.TempDir(), ids: map[string]int{}, onPin: func() {}}
 	f.add("self", files{"mountinfo": hostTable + mounts})
-	h := host{f, procs.Reader{Dir: f.dir, Timeout: time.Minute, Stat: f.stat}, time.Minute}
+	h := host{f, procs.Reader{Dir: f.dir, Timeout: time.Minute}, time.Minute}
 	table, err := h.readTable()
 	must(t, err)
 	for _, m := range table {
@@ -81,20 +84,20 @@ func (f *fake) add(task string, changes files) {
 	}
 }
 
-func (f *fake) stat(link string) (procs.File, bool) {
-	if link == f.hung {
+func (f *fake) mountID(path string) (int, error) {
+	if path == f.hung {
 		<-f.t.Context().Done()
-		return procs.File{}, false
+		return 0, unix.EIO
 	}
-	device, err := f.blockDevice(link)
-	return procs.File{MountID: f.ids[link], BlockDevice: device}, err == nil
+	return f.ids[path], nil
 }
-
-func (f *fake) mountID(path string) (int, error) { return f.ids[path], nil }
 
 func (f *fake) blockDevice(path string) (uint64, error) {
 	if target, err := os.Readlink(path); err == nil {
 		path = target
+	}
+	if path == deadFile {
+		<-f.t.Context().Done()
 	}
 	return map[string]uint64{"/dev/zd0": unix.Mkdev(230, 0), "/dev/zd16": unix.Mkdev(230, 16)}[path], nil
 }
@@ -193,6 +196,28 @@ func TestHungProcessHidesNoOther(t *testing.T) {
 		}
 		if ended, err := h.release("tank"); fmt.Sprint(ended, f.calls) != "[bash (PID 812) in /tank] [kill]" || !errors.Is(err, procs.ErrTimeout) {
 			t.Error(ended, f.calls, err)
+		}
+	})
+}
+
+func TestDeadShareNeitherBlocksNorHidesAUser(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, h := newFake(t, "10 1 0:50 / /nas rw - cifs //nas/share rw")
+		f.add("811", files{"fd/3": "10>" + deadFile})
+		f.add("812", files{"fd/3": "10>" + deadFile, "fd/4": "3>/tank/f"})
+		if got := fmt.Sprint(h.find("tank")); got != "[bash (PID 812) in /tank/f] <nil>" {
+			t.Error(got)
+		}
+	})
+}
+
+func TestMappingOfAHungProcessIsFound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, h := newFake(t, "")
+		f.add("812", files{"maps": "1-2 r--s 0 00:28 9    /tank/f\n", "map_files/1-2": "3>/tank/f"})
+		f.hung = filepath.Join(f.dir, "812/map_files/1-2")
+		if got := fmt.Sprint(h.find("tank")); got != "[bash (PID 812) in /tank/f] <nil>" {
+			t.Error(got)
 		}
 	})
 }

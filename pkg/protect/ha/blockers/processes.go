@@ -24,6 +24,8 @@ type poolFiles struct {
 	// mounts has mount IDs, which are unique across namespaces.
 	mounts  map[int]bool
 	devices map[uint64]bool
+	// nodeMounts has the IDs of the mounts that can have device nodes.
+	nodeMounts map[int]bool
 }
 
 func (p poolFiles) isOnPool(f procs.File) bool {
@@ -38,10 +40,11 @@ func (p poolFiles) MayHave(m procs.Mapping) bool {
 
 // findPoolFiles returns a usable result even with an error.
 func (s *scan) findPoolFiles(ctx context.Context) (poolFiles, error) {
-	files := poolFiles{map[int]bool{}, map[uint64]bool{}}
+	files := poolFiles{map[int]bool{}, map[uint64]bool{}, map[int]bool{}}
 	var errs []error
 	add := func(table []mount.Info) {
 		for _, m := range table {
+			files.nodeMounts[m.ID] = m.FSType == "devtmpfs" || m.FSType == "tmpfs"
 			inPool, err := s.isPoolMount(m)
 			if inPool {
 				files.mounts[m.ID], files.devices[deviceOf(m)] = true, true
@@ -67,7 +70,9 @@ func (s *scan) processes() (found []Blocker, _ error) {
 	ctx := context.Background() // each read has a timeout
 	files, err := s.findPoolFiles(ctx)
 	errs := []error{err}
-	err = s.reader.Walk(ctx, files, func(p procs.Process, inspectErr error) {
+	reader := s.reader
+	reader.Stat = func(link string) (procs.File, bool) { return s.identify(link, files) }
+	err = reader.Walk(ctx, files, func(p procs.Process, inspectErr error) {
 		path, lookupErr := s.usedPath(p, files)
 		unknown := cmp.Or(inspectErr, lookupErr, p.Unread)
 		isBystander := path == "" && unknown == nil
@@ -84,6 +89,16 @@ func (s *scan) processes() (found []Blocker, _ error) {
 		}
 	})
 	return found, errors.Join(append(errs, err)...)
+}
+
+// identify calls stat(2) only for a possible device node, because that can block elsewhere, as on a dead SMB server.
+func (s *scan) identify(link string, files poolFiles) (_ procs.File, exists bool) {
+	id, err := s.mountID(link)
+	file := procs.File{MountID: id}
+	if err == nil && files.nodeMounts[id] {
+		file.BlockDevice, err = s.blockDevice(link)
+	}
+	return file, err == nil
 }
 
 func (s *scan) isExempt(pid int, command string) (bool, error) {
