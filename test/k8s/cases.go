@@ -131,6 +131,9 @@ func (c *cluster) getsStarted(ctx context.Context) error {
 		c.caseStep("delete the clone"),
 		c.caseStep("a file is deleted"),
 		c.follow(restorePage, "A file was deleted"),
+		c.caseStep("remove the fetched file"),
+		c.fetchThroughAPod(),
+		c.caseStep("the file is fetched and its copy is gone"),
 		c.caseStep("a file is overwritten"),
 		c.follow(restorePage, "Replace a claim's data"),
 		c.caseStep("back up the replacement"),
@@ -138,6 +141,15 @@ func (c *cluster) getsStarted(ctx context.Context) error {
 		c.follow(troublePage, "A claim stays Pending"),
 		c.caseStep("delete that claim"),
 	)
+}
+
+// fetchThroughAPod follows the steps for a file on a disk, which work for any claim. Of their two ways to the claim
+// trial, it takes the backup, because "Get data back" makes the clone.
+func (c *cluster) fetchThroughAPod() act {
+	return c.sectionOf(restorePage, "A file on a disk",
+		"kubectl tarn clone", "# kubectl tarn clone",
+		" --at 2027-01-02T09:53:43Z", "",
+		`volume="$(`, "kubectl delete pod reader\n"+`volume="$(`)
 }
 
 // survivesLosses loses the storage host with its pool, and then etcd. No pod writes the file again that each case reads.

@@ -171,6 +171,15 @@ a-file-is-deleted() {
   kubectl exec deployment/web -- rm /data/hello
 }
 
+remove-the-fetched-file() { rm restored/hello; }
+
+has-one-volume() { [ "$(kubectl get pv -o name | wc -l)" -eq 1 ]; }
+
+the-file-is-fetched-and-its-copy-is-gone() {
+  eventually has-one-volume
+  grep -x hello restored/hello
+}
+
 # stop-when-asked is the user's second terminal. It runs the command that the plugin has printed.
 stop-when-asked() {
   eventually grep -qs 'waiting until' replacing.txt

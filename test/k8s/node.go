@@ -22,7 +22,7 @@ const (
 )
 
 // tools lists the busybox commands that the test pods use.
-var tools = []string{"awk", "cat", "dd", "df", "echo", "grep", "ls", "rm", "sh", "sleep", "sync", "tee", "test"}
+var tools = []string{"awk", "cat", "dd", "df", "echo", "grep", "ls", "rm", "sh", "sleep", "sync", "tar", "tee", "test"}
 
 // imageLine matches the image of a container.
 var imageLine = regexp.MustCompile(`(?m)^ +image: (\S+)$`)
