@@ -34,6 +34,7 @@ func main() {
 	flag.StringVar(&s.revision, "revision", "", "e2e: Tarn's revision, which the results record")
 	flag.StringVar(&s.focus, "focus", "", "e2e: run only specs whose protocol and name match this regular expression")
 	flag.StringVar(&s.skip, "skip", "", "e2e: do not run specs that match this regular expression")
+	flag.StringVar(&s.part, "part", "1/1", "e2e: run only this part of the specs, such as 3/10")
 	flag.IntVar(&s.jobs, "jobs", 1, "e2e: how many specs run at once")
 	flag.BoolVar(&s.local, "local", false, "e2e: give the classes local access")
 	flag.Parse()

@@ -29,6 +29,7 @@ type suite struct {
 	results     specs.Results
 	revision    string
 	focus, skip string // regular expressions
+	part        string // such as 3/10
 	jobs        int
 	local       bool // gives the classes local access
 }
@@ -76,7 +77,11 @@ func (s suite) pending(all []specs.Spec) ([]specs.Spec, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot use the pattern of specs to skip: %w", err)
 	}
-	selected := slices.DeleteFunc(slices.Clone(all), func(spec specs.Spec) bool {
+	part, err := specs.Part(all, s.part)
+	if err != nil {
+		return nil, fmt.Errorf("cannot use TARN_E2E_PART: %w", err)
+	}
+	selected := slices.DeleteFunc(part, func(spec specs.Spec) bool {
 		return !focus.MatchString(spec.String()) || s.skip != "" && skip.MatchString(spec.String())
 	})
 	if len(selected) == 0 {

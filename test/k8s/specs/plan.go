@@ -2,8 +2,10 @@ package specs
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -51,6 +53,26 @@ func (s Spec) Need() Need {
 		return TwoNodes
 	}
 	return OneNode
+}
+
+// Part returns one of several shares of the specs that are not excluded. The name "3/10" means the third of ten.
+// Similar specs are dealt out in turn, so that the shares take similar times.
+func Part(all []Spec, name string) ([]Spec, error) {
+	before, after, _ := strings.Cut(name, "/")
+	number, numberErr := strconv.Atoi(before)
+	count, countErr := strconv.Atoi(after)
+	if numberErr != nil || countErr != nil || number < 1 || number > count {
+		return nil, fmt.Errorf("%q is no part: write 3/10 for the third of ten", name)
+	}
+	list := slices.DeleteFunc(slices.Clone(all), func(s Spec) bool { return s.exclusion() != "" })
+	slices.SortFunc(list, func(a, b Spec) int {
+		return cmp.Or(cmp.Compare(a.Need(), b.Need()), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Group(), b.Group()), cmp.Compare(a.Name, b.Name))
+	})
+	var part []Spec
+	for i := number - 1; i < len(list); i += count {
+		part = append(part, list[i])
+	}
+	return part, nil
 }
 
 // Pending returns the specs that have neither passed nor skipped themselves, in the order in which they should run. Groups and

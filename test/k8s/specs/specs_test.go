@@ -116,6 +116,34 @@ func TestPendingCoversEachGroupFirst(t *testing.T) {
 	}
 }
 
+func TestPartsHoldEachSpecOnce(t *testing.T) {
+	all := []Spec{spec("nfs", "subPath", "z [Disruptive]")}
+	for _, text := range strings.Fields("a b c d e f g") {
+		all = append(all, spec("nfs", "subPath", text), spec("iscsi", "volumes", text))
+	}
+	runs := map[Spec]int{}
+	for _, name := range []string{"1/3", "2/3", "3/3"} {
+		slices.Reverse(all) // each run lists the specs in another order
+		part, err := Part(all, name)
+		if err != nil || len(part) < 4 || len(part) > 5 {
+			t.Errorf("the part %s has %v, %v", name, part, err)
+		}
+		for _, s := range part {
+			runs[s]++
+		}
+	}
+	for _, s := range all {
+		if isExcluded := s.exclusion() != ""; runs[s] > 1 || isExcluded != (runs[s] == 0) {
+			t.Errorf("%s is in %d parts", s, runs[s])
+		}
+	}
+	for _, name := range []string{"", "3", "0/3", "4/3", "1/0", "1/3/5", "a/b"} {
+		if _, err := Part(all, name); err == nil {
+			t.Errorf("the part %q is accepted", name)
+		}
+	}
+}
+
 func record(t *testing.T, dir Results, s Spec, state State, reason string) {
 	t.Helper()
 	if err := dir.Record(Result{Spec: s, State: state, Reason: reason, Revision: "r-" + string(state)}, []byte("log")); err != nil {
