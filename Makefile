@@ -119,10 +119,10 @@ size: build ## [1 min] Print the size of bin/tarn
 
 ##@ Qualification of a release
 
-QUALIFY_FLAGS = $(if $(PIECE_LIMIT),-limit $(PIECE_LIMIT)) $(if $(PIECE_JOBS),-jobs $(PIECE_JOBS))
+QUALIFY_FLAGS = $(if $(PIECE_LIMIT),-limit $(PIECE_LIMIT)) $(if $(PIECE_JOBS),-jobs $(PIECE_JOBS)) $(if $(QUALIFY_TIME),-time $(QUALIFY_TIME))
 
 .PHONY: qualify
-qualify: build-qualify ## [20 h] Run or resume the tests that a release must pass; PIECES='move bare' selects
+qualify: build-qualify ## [20 h] Run or resume the tests that a release must pass; PIECES='move bare' selects, and QUALIFY_TIME=3h limits
 	@bin/qualify $(QUALIFY_FLAGS) $(PIECES)
 
 .PHONY: qualify-core
@@ -130,7 +130,7 @@ qualify-core: build-qualify ## [4 h] Run or resume the part of the qualification
 	@bin/qualify -core $(QUALIFY_FLAGS)
 
 .PHONY: qualify-table
-qualify-table: build-qualify ## [5 s] List the pieces, with the results that hold for this checkout
+qualify-table: build-qualify ## [5 s] List the pieces, with their results and whether those are current
 	@bin/qualify -table
 
 .PHONY: qualify-start

@@ -63,4 +63,4 @@ jobs:
         if: always()
         with:
           name: ${{ matrix.piece }}
-          path: /var/cache/tarn/qualify/results
+          path: /var/cache/tarn/qualify/logs

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 
 	"golang.org/x/sync/semaphore"
@@ -71,9 +72,9 @@ func (q qualifier) cloneTo(dir string) error {
 	return err
 }
 
-// recordAll gives the pieces to the jobs in their order, and returns the names of those that have failed.
+// recordAll gives the pieces to the jobs in their order, and omits those that no longer fit. It returns nil if all have passed.
 // If a piece ends without a result, the running pieces finish, but no further one starts.
-func recordAll(ctx context.Context, jobs []job, pending []piece) ([]string, error) {
+func recordAll(ctx context.Context, jobs []job, pending []standing) error {
 	idle := make(chan job, len(jobs))
 	for _, j := range jobs {
 		idle <- j
@@ -83,13 +84,24 @@ func recordAll(ctx context.Context, jobs []job, pending []piece) ([]string, erro
 	defer stopStarting()
 	failures, errs := make([]string, len(pending)), make([]error, len(pending))
 	var running sync.WaitGroup
-	for i, p := range pending {
+	var omitted []string
+	for i, s := range pending {
+		p := s.piece
+		if !jobs[0].fits(s) { // no job must wait for a piece that cannot start
+			omitted = append(omitted, p.name)
+			continue
+		}
 		needed := int64(1)
 		if p.isAlone {
 			needed = int64(len(jobs))
 		}
 		if slots.Acquire(starting, needed) != nil {
 			break // the cause is returned below
+		}
+		if !jobs[0].fits(s) {
+			omitted = append(omitted, p.name)
+			slots.Release(needed)
+			continue
 		}
 		running.Go(func() {
 			defer slots.Release(needed)
@@ -108,7 +120,16 @@ func recordAll(ctx context.Context, jobs []job, pending []piece) ([]string, erro
 	}
 	running.Wait()
 	if err := errors.Join(errs...); err != nil {
-		return nil, err
+		return err
 	}
-	return slices.DeleteFunc(failures, func(name string) bool { return name == "" }), context.Cause(ctx)
+	failures = slices.DeleteFunc(failures, func(name string) bool { return name == "" })
+	return errors.Join(context.Cause(ctx), listError("failed", failures), listError("not started, for lack of time", omitted))
+}
+
+// listError returns an error that names some pieces, or nil if there are none.
+func listError(what string, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s: %s", what, strings.Join(names, " "))
 }

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/tarn-csi/tarn/test/poll"
 )
@@ -52,6 +53,39 @@ func TestAPieceThatRunsAloneHasNoNeighbour(t *testing.T) {
 	if got, want := note(t, q, "runs"), "start slow-a start slow-b start slow-c"; got != want {
 		t.Errorf("ran %q, want %q", got, want)
 	}
+}
+
+// measured stores passes of an older version, which give the pieces their durations.
+func measured(t *testing.T, q qualifier, seconds map[string]int) {
+	for name, took := range seconds {
+		must(t, q.results.add(name, result{State: passed, Version: "0.9.0", Seconds: took}))
+	}
+}
+
+func TestOnlyPiecesThatFitStart(t *testing.T) {
+	q := fake(t, "slow-long", "slow-new", "passes")
+	q.pieces[0].tools = []string{"broken-tool"}
+	measured(t, q, map[string]int{"slow-long": 40 * 60, "passes": 20 * 60})
+	q.deadline = time.Now().Add(30 * time.Minute)
+	wantError(t, q.qualify(t.Context(), nil), "for lack of time: slow-long slow-new")
+	if runs := note(t, q, "runs"); runs != "passes" {
+		t.Errorf("ran %q", runs)
+	}
+	q.pieces, q.deadline = q.pieces[1:], time.Now().Add(2*unmeasuredDuration)
+	wantRuns(t, q, "a longer time", "start slow-new")
+}
+
+func TestAPieceMustStillFitWhenAJobIsFree(t *testing.T) {
+	q := fake(t, "held-a", "passes")
+	const spare = 5 * time.Second
+	measured(t, q, map[string]int{"held-a": 1, "passes": 60 * 60})
+	q.deadline = time.Now().Add(time.Hour + spare)
+	done := make(chan error, 1)
+	go func() { done <- q.qualify(t.Context(), nil) }()
+	awaitStart(t, q, "held-a")
+	poll.Until(t, "the end of the spare time", func() bool { return time.Until(q.deadline) < time.Hour })
+	release(t, q, "held-a")
+	wantError(t, <-done, "for lack of time: passes")
 }
 
 func TestEachRunClonesItsOwnCommit(t *testing.T) {
@@ -102,9 +136,9 @@ func TestStartUsesUncommittedChangesAndKeepsTheLogs(t *testing.T) {
 	q := fake(t, "new-a", "new-b")
 	q.startOnly = true
 	write(t, filepath.Join(q.tree, "Makefile"), "vm-images new-a new-b: ; @echo '=== RUN   TestA/One'")
-	write(t, filepath.Join(q.dir, "results/new-a.logs/etcd"), "broken")
+	write(t, filepath.Join(q.dir, "logs/new-a.logs/etcd"), "broken")
 	must(t, <-background(t.Context(), q))
-	if note(t, q, "results/new-a.logs/etcd") == "" {
+	if note(t, q, "logs/new-a.logs/etcd") == "" {
 		t.Error("the log of an earlier failure is gone")
 	}
 }
@@ -140,8 +174,7 @@ func TestNoPieceStartsInAChangedClone(t *testing.T) {
 func TestInterruptionBetweenPiecesIsAnError(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err := recordAll(ctx, make([]job, 1), make([]piece, 1))
-	wantError(t, err, "canceled")
+	wantError(t, recordAll(ctx, make([]job, 1), make([]standing, 1)), "canceled")
 }
 
 func TestKeepsTheLogsOfAFailedCluster(t *testing.T) {
@@ -149,7 +182,7 @@ func TestKeepsTheLogsOfAFailedCluster(t *testing.T) {
 	commit(t, &q, ".gitignore", "build")
 	for range 2 {
 		wantError(t, q.qualify(t.Context(), nil), "failed: cluster fails")
-		if own, other := note(t, q, "results/cluster.logs/etcd"), note(t, q, "results/fails.logs/etcd"); own != "broken" || other != "" {
+		if own, other := note(t, q, "logs/cluster.logs/etcd"), note(t, q, "logs/fails.logs/etcd"); own != "broken" || other != "" {
 			t.Errorf("the cluster has the log %q, and the next piece %q", own, other)
 		}
 	}
@@ -180,18 +213,6 @@ func TestAnOldPassDoesNotCountForACommitThatTheCheckoutHides(t *testing.T) {
 		must(t, errors.Join(err, q.readTree()))
 		wantError(t, q.qualify(t.Context(), nil), "cmd/tarn/main.go")
 	}
-}
-
-func TestAPassDoesNotCountForARootReplacedMeanwhile(t *testing.T) {
-	q := fake(t, "held-a")
-	q.dir = filepath.Join(t.TempDir(), "cache[1]/qualify") // not a pattern
-	root := filepath.Join(q.dir, "../vm-bookworm-0123/systemd-0123.ext4")
-	write(t, root, "")
-	done := background(t.Context(), q)
-	awaitStart(t, q, "held-a")
-	write(t, root, "new")
-	release(t, q, "held-a")
-	wantError(t, <-done, "outdated")
 }
 
 func TestACommitAtTheStartDoesNotReachTheClones(t *testing.T) {

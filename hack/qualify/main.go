@@ -1,4 +1,4 @@
-// Command qualify runs the tests that a release must pass. It keeps each result until one of its inputs changes.
+// Command qualify runs the tests that a release must pass. It keeps their results in the repository.
 // Run it with `make qualify`. docs/development/testing.md describes it.
 package main
 
@@ -15,6 +15,7 @@ import (
 	"runtime"
 	"strings"
 	"syscall"
+	"time"
 )
 
 var (
@@ -23,6 +24,7 @@ var (
 	tableOnly = flag.Bool("table", false, "print the table, and run nothing")
 	namesOnly = flag.Bool("names", false, "print the pieces' names as JSON, and run nothing")
 	limit     = flag.Duration("limit", pieceLimit, "the time after which a piece fails")
+	timeGiven = flag.Duration("time", 0, "start only the pieces that are expected to end within this time")
 	jobCount  = flag.Int("jobs", min(2, runtime.NumCPU()), "the number of pieces that run at once")
 )
 
@@ -38,6 +40,9 @@ func run(names []string) error {
 	if *limit <= 0 {
 		return errors.New("the limit must be above zero, such as 90m")
 	}
+	if *timeGiven < 0 {
+		return errors.New("the time must not be negative")
+	}
 	if *jobCount < 1 {
 		return errors.New("the number of jobs must be at least 1")
 	}
@@ -49,6 +54,10 @@ func run(names []string) error {
 		return err
 	}
 	q := qualifier{pieces: pieces, limit: *limit, jobs: *jobCount, tree: ".", dir: filepath.Join(cache, "qualify"), out: log.New(os.Stdout, "", 0), startOnly: *startOnly}
+	q.results = &resultsFile{path: resultsPath}
+	if *timeGiven > 0 {
+		q.deadline = time.Now().Add(*timeGiven)
+	}
 	if *coreOnly {
 		q.pieces = corePieces()
 	}

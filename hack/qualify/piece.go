@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -10,16 +11,13 @@ const (
 	pieceLimit = 2 * time.Hour
 	// toolsLimit allows for building the guest images and Kubernetes, which later runs find in the cache.
 	toolsLimit = 2 * time.Hour
+	// unmeasuredDuration is the time that a run plans for a piece that has never passed.
+	unmeasuredDuration = time.Hour
 )
-
-// unmeasured is the duration of a piece that has not been timed in its present form.
-const unmeasured = 0
 
 // piece is a part of the qualification that needs no other part.
 type piece struct {
 	name string
-	// minutes is the measured duration on two cores without KVM.
-	minutes int
 	// tools and target are arguments of make. Only the target counts toward pieceLimit.
 	tools, target []string
 	// started is the output that shows that the piece has reached its first test.
@@ -62,6 +60,8 @@ func (p piece) core(promise string) piece {
 	return p
 }
 
+func (p piece) isCore() bool { return p.promise != "" }
+
 // only makes the piece run one scenario of its target, under a new name.
 func (p piece) only(scenario string) piece {
 	p.name += "-" + strings.ToLower(scenario)
@@ -83,13 +83,13 @@ func (p piece) alone() piece {
 }
 
 func corePieces() []piece {
-	return slices.DeleteFunc(slices.Clone(pieces), func(p piece) bool { return p.promise == "" })
+	return slices.DeleteFunc(slices.Clone(pieces), func(p piece) bool { return !p.isCore() })
 }
 
 func passLine(test string) string { return "--- PASS: " + test + " (" }
 
-func goTests(name string, minutes int, target string, tests ...string) piece {
-	p := piece{name: name, minutes: minutes, tools: []string{"vm-images"}, target: strings.Fields(target), started: "=== RUN   " + tests[0]}
+func goTests(name, target string, tests ...string) piece {
+	p := piece{name: name, tools: []string{"vm-images"}, target: strings.Fields(target), started: "=== RUN   " + tests[0]}
 	for _, test := range tests {
 		p.proofs = append(p.proofs, passLine(test))
 	}
@@ -97,41 +97,54 @@ func goTests(name string, minutes int, target string, tests ...string) piece {
 }
 
 // whole returns a piece whose target runs all scenarios of a test.
-func whole(name string, minutes int, target, test, scenarios string) piece {
+func whole(name, target, test, scenarios string) piece {
 	var tests []string
 	for scenario := range strings.FieldsSeq(scenarios) {
 		tests = append(tests, test+"/"+scenario)
 	}
-	return goTests(name, minutes, target, tests...)
+	return goTests(name, target, tests...)
 }
 
 // selected returns a piece that runs only some scenarios of a test.
-func selected(name string, minutes int, target, test, scenarios string) piece {
-	return whole(name, minutes, target+" SCENARIOS="+strings.ReplaceAll(scenarios, " ", "|"), test, scenarios)
+func selected(name, target, test, scenarios string) piece {
+	return whole(name, target+" SCENARIOS="+strings.ReplaceAll(scenarios, " ", "|"), test, scenarios)
 }
 
-func failover(name string, minutes int, scenarios string) piece {
-	return selected(name, minutes, "failover DISKS=DRBD TARN_MOVES=1 TARN_LOAD=1", "TestFailoverWithDRBD", scenarios).in(failoverTests).alone()
+func failover(name, scenarios string) piece {
+	return selected(name, "failover DISKS=DRBD TARN_MOVES=1 TARN_LOAD=1", "TestFailoverWithDRBD", scenarios).in(failoverTests).alone()
 }
 
 // named returns a piece whose target selects whole tests. The scenarios are their names without "Test".
-func named(name string, minutes int, target, scenarios string) piece {
+func named(name, target, scenarios string) piece {
 	tests := strings.Fields("Test" + strings.ReplaceAll(scenarios, " ", " Test"))
-	return goTests(name, minutes, target+" SCENARIOS="+strings.ReplaceAll(scenarios, " ", "|"), tests...)
+	return goTests(name, target+" SCENARIOS="+strings.ReplaceAll(scenarios, " ", "|"), tests...)
 }
 
-func backups(name string, minutes int, scenarios string) piece {
-	return named(name, minutes, "backup", scenarios).in("test/backup")
+func backups(name, scenarios string) piece {
+	return named(name, "backup", scenarios).in("test/backup")
 }
 
 // long returns a piece that runs guest tests of one package at their full size.
-func long(name string, minutes int, dir, scenarios string) piece {
-	return named(name, minutes, "long TARN_CPUS=1 PACKAGE=./"+dir, scenarios).in(dir)
+func long(name, dir, scenarios string) piece {
+	return named(name, "long TARN_CPUS=1 PACKAGE=./"+dir, scenarios).in(dir)
 }
 
-func cluster(target string, minutes int) piece {
+func cluster(target string) piece {
 	return piece{
-		name: target, minutes: minutes, tools: []string{"vm-images", "k8s-programs"}, target: []string{target},
+		name: target, tools: []string{"vm-images", "k8s-programs"}, target: []string{target},
 		started: "s  the storage host joins", proofs: []string{"k8s: all steps passed"},
 	}.on("bookworm").in("test/k8s test/k8s/registrar test/k8s/livenessprobe")
+}
+
+// storageSuite returns pieces that together run Kubernetes' External Storage suite with local access.
+func storageSuite(parts int) (all []piece) {
+	for part := 1; part <= parts; part++ {
+		p := cluster("k8s-e2e").in("test/k8s/suite test/k8s/agnhost").on("trixie")
+		p.name = fmt.Sprint("k8s-suite-", part)
+		p.target = append(p.target, "TARN_E2E_ACCESS=local", fmt.Sprintf("TARN_E2E_PART=%d/%d", part, parts))
+		// A spec can skip itself, which is no failure.
+		p.proofs = append(p.proofs, "passed  nfs-", "passed  iscsi-")
+		all = append(all, p)
+	}
+	return all
 }

@@ -204,6 +204,7 @@ func TestChangesOfThisCheckoutRepeatTheRightPieces(t *testing.T) {
 	for file, want := range map[string][]string{
 		"docs/development/design.md":            nil,
 		"docs/development/rebind.md":            nil,
+		"docs/development/testing.md":           nil,
 		"CHANGELOG.md":                          nil,
 		"test/system/replica/standby_test.go":   {"migrate", "standby", "local"},
 		"docs/standby-repair.md":                {"migrate", "standby", "local"},
@@ -216,6 +217,18 @@ func TestChangesOfThisCheckoutRepeatTheRightPieces(t *testing.T) {
 	} {
 		if _, err := os.Stat(filepath.Join("../..", file)); err != nil || !slices.Equal(readers[file], want) {
 			t.Errorf("%s is an input of %q, want %q (%v)", file, readers[file], want, err)
+		}
+	}
+}
+
+func TestTheResultsAreNoInput(t *testing.T) {
+	checkout, err := inputs.Read("../..")
+	must(t, err)
+	for _, p := range pieces {
+		files, err := checkout.Files(p.packages...)
+		must(t, err)
+		if slices.ContainsFunc(files, func(file string) bool { return filepath.Dir(file) == filepath.Dir(resultsPath) }) {
+			t.Errorf("a commit of %s outdates %s", resultsPath, p.name)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func (j job) buildTools(ctx context.Context, pending []piece) error {
 	for _, p := range pending {
 		tools, images = append(tools, p.tools...), append(images, p.images...)
 	}
-	log, err := os.Create(filepath.Join(j.resultsDir(), "tools.log"))
+	log, err := os.Create(filepath.Join(j.logsDir(), "tools.log"))
 	if err != nil {
 		return err
 	}
@@ -51,23 +51,18 @@ func unique(words []string) (kept []string) {
 	return kept
 }
 
-// play runs a piece, and returns the duration of its target and the fingerprint of the inputs at its start.
-func (j job) play(ctx context.Context, p piece, log *os.File) (time.Duration, string, error) {
-	fingerprint, err := j.fingerprint(p)
-	if err != nil {
-		return 0, fingerprint, err
-	}
+// play runs a piece, and returns why it has failed.
+func (j job) play(ctx context.Context, p piece, log *os.File) error {
 	proofs := p.proofs
 	if j.startOnly {
 		proofs = []string{p.started}
 	}
-	began := time.Now()
 	target := append(slices.Clone(p.target), "TARN_IMAGE="+p.images[0])
-	err = j.runMake(ctx, j.limit, target, log, func() bool { return j.startOnly && checkLog(log, proofs) == nil })
-	if err == nil {
-		err = checkLog(log, proofs)
+	hasStarted := func() bool { return j.startOnly && checkLog(log, proofs) == nil }
+	if err := j.runMake(ctx, j.limit, target, log, hasStarted); err != nil {
+		return err
 	}
-	return time.Since(began), fingerprint, err
+	return checkLog(log, proofs)
 }
 
 func checkLog(log *os.File, proofs []string) error {

@@ -18,26 +18,35 @@ import (
 
 // qualifier runs pieces on one commit.
 type qualifier struct {
-	pieces       []piece
-	limit        time.Duration
-	jobs         int
-	tree, commit string
-	checkout     *inputs.Checkout
-	// dir holds the prepared disks, the clones of the jobs, and the last result of each piece.
+	pieces []piece
+	limit  time.Duration
+	// deadline is the time by which a piece must be expected to end. If it is zero, all pieces start.
+	deadline              time.Time
+	jobs                  int
+	tree, commit, version string
+	checkout              *inputs.Checkout
+	// results is in the user's checkout, also for a job.
+	results *resultsFile
+	// dir holds the prepared disks, the clones of the jobs, and the last log of each piece.
 	dir       string
 	out       *log.Logger
 	startOnly bool
 }
 
-// readTree sets the commit and the checkout.
+// readTree sets the commit, the version and the checkout.
 func (q *qualifier) readTree() (err error) {
+	version, err := os.ReadFile(filepath.Join(q.tree, "pkg/base/version/VERSION"))
+	if err != nil {
+		return err
+	}
+	q.version = strings.TrimSpace(string(version))
 	if q.commit, err = git(q.tree, "rev-parse", "HEAD"); err == nil {
 		q.checkout, err = inputs.Read(q.tree)
 	}
 	return err
 }
 
-// qualify runs the named pieces, or else those that have not passed. It continues after a failed piece.
+// qualify runs the named pieces, or else those that are not done. It continues after a failed piece.
 func (q qualifier) qualify(ctx context.Context, names []string) (err error) {
 	if err := q.checkTree(); err != nil {
 		return err
@@ -61,29 +70,10 @@ func (q qualifier) qualify(ctx context.Context, names []string) (err error) {
 	if len(pending) == 0 {
 		return nil
 	}
-	if err := q.runPieces(ctx, pending); err != nil || q.startOnly {
-		return err
-	}
-	return q.checkPassed(names)
+	return q.runPieces(ctx, pending)
 }
 
-// checkPassed returns an error unless the named pieces, or else all, have a pass that still holds.
-// A pass can be outdated at once, such as after a new build of an image during the run.
-func (q qualifier) checkPassed(names []string) error {
-	for _, p := range q.pieces {
-		if len(names) > 0 && !slices.Contains(names, p.name) {
-			continue
-		}
-		if r, err := q.load(p); err != nil {
-			return err
-		} else if r.State != passed {
-			return fmt.Errorf("%s is %s, because its inputs differ from those that it ran with: run it again", p.name, r.State)
-		}
-	}
-	return nil
-}
-
-func (q qualifier) runPieces(ctx context.Context, pending []piece) (err error) {
+func (q qualifier) runPieces(ctx context.Context, pending []standing) (err error) {
 	if err := os.Mkdir(q.tempDir(), 0o700); err != nil {
 		return err
 	}
@@ -92,87 +82,55 @@ func (q qualifier) runPieces(ctx context.Context, pending []piece) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := jobs[0].buildTools(ctx, pending); err != nil {
-		return err
+	var fitting []piece
+	for _, s := range pending {
+		if q.fits(s) {
+			fitting = append(fitting, s.piece)
+		}
 	}
-	failures, err := recordAll(ctx, jobs, pending)
-	if err != nil {
-		return err
+	if len(fitting) > 0 {
+		if err := jobs[0].buildTools(ctx, fitting); err != nil {
+			return err
+		}
 	}
-	if len(failures) > 0 {
-		return fmt.Errorf("failed: %s", strings.Join(failures, " "))
-	}
-	return nil
+	return recordAll(ctx, jobs, pending)
 }
 
-// pending puts failed pieces last, so that repeated short runs reach every piece.
-func (q qualifier) pending(names []string) ([]piece, error) {
-	var first, last []piece
+// fits returns whether a piece that starts now is expected to end by the deadline.
+func (q qualifier) fits(s standing) bool {
+	duration, isMeasured := s.history.duration()
+	if !isMeasured {
+		duration = unmeasuredDuration
+	}
+	return q.deadline.IsZero() || duration <= time.Until(q.deadline)
+}
+
+// pending returns the named pieces, or else those that are not done. Those that have not run come first, because a
+// fix for what they find outdates the other passes again. Failed ones come last, so that short runs reach every piece.
+func (q qualifier) pending(names []string) ([]standing, error) {
+	all, err := q.standings()
+	if err != nil {
+		return nil, err
+	}
+	var pending []standing
 	for _, name := range unique(names) {
-		i := slices.IndexFunc(q.pieces, func(p piece) bool { return p.name == name })
+		i := slices.IndexFunc(all, func(s standing) bool { return s.name == name })
 		if i < 0 {
 			return nil, fmt.Errorf("the piece %q is unknown: `make qualify-table` lists the names", name)
 		}
-		first = append(first, q.pieces[i])
+		pending = append(pending, all[i])
 	}
 	if len(names) > 0 {
-		return first, nil
+		return pending, nil
 	}
-	for _, p := range q.pieces {
-		switch r, err := q.load(p); {
-		case err != nil:
-			return nil, err
-		case r.State == failed:
-			last = append(last, p)
-		case r.State != passed:
-			first = append(first, p)
+	for _, state := range []string{notRun, passed, failed} {
+		for _, s := range all {
+			if !s.isDone && s.last.State == state {
+				pending = append(pending, s)
+			}
 		}
 	}
-	return append(first, last...), nil
-}
-
-// record runs a piece and stores its result. An error means that there is no result.
-func (j job) record(ctx context.Context, p piece) (result, error) {
-	r, suffix := result{State: passed}, ".log"
-	if j.startOnly {
-		r.State, suffix = started, ".start.log"
-	} else if err := os.RemoveAll(j.file(p, ".json")); err != nil { // an earlier pass must not outlast its log
-		return r, err
-	}
-	output, err := os.Create(j.file(p, suffix))
-	if err != nil {
-		return r, err
-	}
-	defer output.Close()
-	if r.Roots, err = j.disks(p, systemdRoots); err != nil {
-		return r, err
-	}
-	j.out.Printf("%s: running, see %s", p.name, output.Name())
-	if r.Took, r.Fingerprint, err = j.play(ctx, p, output); err != nil {
-		r.State, r.Reason = failed, strings.ReplaceAll(err.Error(), "\n", "; ")
-	}
-	if err := errors.Join(context.Cause(ctx), j.checkTree(), j.keepClusterLogs(p)); err != nil {
-		return r, err
-	}
-	j.out.Printf("%s: %s after %s %s", p.name, r.State, r.Took.Round(time.Second), r.Reason)
-	if j.startOnly {
-		return r, nil
-	}
-	return r, j.store(p, r)
-}
-
-// keepClusterLogs moves the logs of test/k8s beside the piece's result, because the next cluster would remove them.
-func (j job) keepClusterLogs(p piece) error {
-	if j.startOnly {
-		return nil // the checkout is the user's
-	}
-	if err := os.RemoveAll(j.file(p, ".logs")); err != nil {
-		return err
-	}
-	if err := os.Rename(filepath.Join(j.tree, "build/k8s/run/logs"), j.file(p, ".logs")); !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
+	return pending, nil
 }
 
 // hiddenFile matches a file that is skipped or assumed to be unchanged. See -v in git-ls-files(1).
@@ -184,7 +142,7 @@ func (q qualifier) checkTree() error {
 		return nil
 	}
 	head, headErr := git(q.tree, "rev-parse", "HEAD")
-	changes, err := git(q.tree, "status", "--porcelain", "--untracked-files=normal")
+	changes, err := git(q.tree, "status", "--porcelain", "--untracked-files=normal", "--", ":!"+resultsPath)
 	files, filesErr := git(q.tree, "ls-files", "-v")
 	switch err = errors.Join(err, headErr, filesErr); {
 	case err != nil:
@@ -201,7 +159,7 @@ func (q qualifier) checkTree() error {
 
 // lock excludes other runs, which would share the prepared disks and starve the guests.
 func (q qualifier) lock() (*os.File, error) {
-	if err := os.MkdirAll(q.resultsDir(), 0o755); err != nil {
+	if err := os.MkdirAll(q.logsDir(), 0o755); err != nil {
 		return nil, err
 	}
 	file, err := os.Create(filepath.Join(q.dir, "lock"))

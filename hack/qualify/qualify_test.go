@@ -23,8 +23,9 @@ func must(t *testing.T, err error) {
 // fake returns a qualifier for a new repository with testdata/Makefile. Each target is a piece.
 func fake(t *testing.T, targets ...string) qualifier {
 	q := qualifier{limit: poll.DefaultLimit, jobs: 1, tree: t.TempDir(), dir: filepath.Join(t.TempDir(), "qualify"), out: log.New(new(strings.Builder), "", 0)}
+	q.results = &resultsFile{path: filepath.Join(q.tree, resultsPath)}
 	for _, target := range targets {
-		q.pieces = append(q.pieces, goTests(target, 1, target, "TestA/One"))
+		q.pieces = append(q.pieces, goTests(target, target, "TestA/One"))
 	}
 	must(t, os.CopyFS(q.tree, os.DirFS("testdata")))
 	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
@@ -32,6 +33,7 @@ func fake(t *testing.T, targets ...string) qualifier {
 		_, err := git(q.tree, strings.Fields(command)...)
 		must(t, err)
 	}
+	write(t, filepath.Join(q.tree, "hack/qualify/main.go"), "package main")
 	commit(t, &q, "README.md", "")
 	return q
 }
@@ -63,10 +65,38 @@ func wantError(t *testing.T, err error, text string) {
 	}
 }
 
+func firstStanding(t *testing.T, q qualifier) standing {
+	t.Helper()
+	all, err := q.standings()
+	must(t, err)
+	return all[0]
+}
+
 func wantResult(t *testing.T, q qualifier, state, reason string) {
 	t.Helper()
-	if r, err := q.load(q.pieces[0]); err != nil || r.State != state || !strings.Contains(r.Reason, reason) {
-		t.Errorf("got %+v and %v, want %s with %q", r, err, state, reason)
+	if r := firstStanding(t, q).last; r.State != state || !strings.Contains(r.Reason, reason) {
+		t.Errorf("got %+v, want %s with %q", r, state, reason)
+	}
+}
+
+// wantRuns runs the pieces that are not done, and compares their names.
+func wantRuns(t *testing.T, q qualifier, after, want string) {
+	t.Helper()
+	write(t, filepath.Join(q.dir, "runs"), "")
+	must(t, q.qualify(t.Context(), nil))
+	if got := note(t, q, "runs"); got != want {
+		t.Errorf("after %s, ran %q, want %q", after, got, want)
+	}
+}
+
+// wantOutput checks what a qualifier has printed, regardless of the widths of columns.
+func wantOutput(t *testing.T, q qualifier, texts ...string) {
+	t.Helper()
+	out := q.out.Writer().(*strings.Builder).String()
+	for _, text := range texts {
+		if !strings.Contains(strings.Join(strings.Fields(out), " "), text) {
+			t.Errorf("the output lacks %q:\n%s", text, out)
+		}
 	}
 }
 
@@ -89,23 +119,7 @@ func TestResumesWithFailuresLast(t *testing.T) {
 	if got, want := note(t, q, "runs"), "fails passes also fails passes"; got != want {
 		t.Errorf("ran %q, want %q", got, want)
 	}
-	for _, want := range []string{"also    not run", "fails   FAILED", "passed 2 of 3"} {
-		if out := q.out.Writer().(*strings.Builder).String(); !strings.Contains(out, want) {
-			t.Errorf("the output lacks %q:\n%s", want, out)
-		}
-	}
-}
-
-func TestTableShowsTheTimeLeft(t *testing.T) {
-	q := fake(t, "passes", "long", "short", "new")
-	q.pieces[1].minutes, q.pieces[2].minutes, q.pieces[3].minutes = 50, 15, unmeasured
-	must(t, q.qualify(t.Context(), []string{"passes"}))
-	q.pieces = q.pieces[:1]
-	must(t, q.table())
-	out := q.out.Writer().(*strings.Builder).String()
-	if want := "The rest is planned for 1h05m with one job, not counting 1 without a measured duration."; !strings.Contains(out, want) || strings.Count(out, "The rest") != 1 {
-		t.Errorf("want %q only in the first table:\n%s", want, out)
-	}
+	wantOutput(t, q, "also - not run", "fails - FAILED", "passed 2 of 3")
 }
 
 func TestResultLastsUntilAnInputChanges(t *testing.T) {
@@ -114,8 +128,6 @@ func TestResultLastsUntilAnInputChanges(t *testing.T) {
 	commit(t, &q, "docs/a.md", "")
 	commit(t, &q, "test/a/a_test.go", `package a; const page = "a.md"`)
 	edit := func(name, text string) func() { return func() { commit(t, &q, name, text) } }
-	image := filepath.Join(q.dir, "../vm-trixie-0123/root.ext4")
-	root := filepath.Join(filepath.Dir(image), "systemd-0123.ext4")
 	for _, c := range []struct {
 		what   string
 		change func()
@@ -128,24 +140,13 @@ func TestResultLastsUntilAnInputChanges(t *testing.T) {
 		{"the product", edit("cmd/tarn/main.go", "package main"), "passes also"},
 		{"a unit test", edit("cmd/tarn/main_test.go", "package main"), ""},
 		{"the chart", edit("deploy/helm/tarn/values.yaml", "new"), "passes also"},
-		{"a new image", func() { write(t, image, "") }, "also"},
-		{"a new root with systemd", func() { write(t, root, "") }, ""},
-		{"a rebuilt image", func() { must(t, os.Chtimes(image, time.Time{}, time.Unix(1, 0))) }, "also"},
-		{"a rebuilt root with systemd", func() { write(t, root, "new") }, "also"},
+		{"the definition of the images", edit("hack/vm/packages", "new"), "passes also"},
+		{"the schedule of the pieces", edit("hack/qualify/jobs.go", "package main"), ""},
 		{"a piece's arguments", func() { q.pieces[0].target = []string{"passes", "TARN_MOVES=2"} }, "passes"},
-		{"a piece's duration", func() { q.pieces[0].minutes++ }, ""},
-		{"a move of the cache", func() {
-			moved := filepath.Join(t.TempDir(), "cache")
-			must(t, os.Rename(filepath.Dir(q.dir), moved))
-			q.dir = filepath.Join(moved, filepath.Base(q.dir))
-		}, ""},
+		{"the loss of the cache", func() { must(t, os.RemoveAll(q.dir)) }, ""},
 	} {
 		c.change()
-		write(t, filepath.Join(q.dir, "runs"), "")
-		must(t, q.qualify(t.Context(), nil))
-		if got := note(t, q, "runs"); got != c.runs {
-			t.Errorf("after %s, ran %q, want %q", c.what, got, c.runs)
-		}
+		wantRuns(t, q, c.what, c.runs)
 	}
 }
 
@@ -162,27 +163,6 @@ func TestStoresNoFalsePass(t *testing.T) {
 			wantResult(t, q, c.state, c.reason)
 		})
 	}
-}
-
-func TestAnUnfinishedRunDiscardsTheEarlierPass(t *testing.T) {
-	q := fake(t, "held-a")
-	release(t, q, "held-a")
-	must(t, q.qualify(t.Context(), nil))
-	must(t, errors.Join(os.Remove(filepath.Join(q.dir, "held-a.released")), os.Remove(filepath.Join(q.dir, "held-a.tree"))))
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	done := make(chan error, 1)
-	go func() { done <- q.qualify(ctx, []string{"held-a"}) }()
-	awaitStart(t, q, "held-a")
-	cancel()
-	wantError(t, <-done, "canceled")
-	wantResult(t, q, notRun, "")
-}
-
-func TestAPassDoesNotCountForAnImageBuiltMeanwhile(t *testing.T) {
-	q := fake(t, "rebuilds")
-	wantError(t, q.qualify(t.Context(), nil), "outdated")
-	wantResult(t, q, outdated, "")
 }
 
 func TestRefusesToRun(t *testing.T) {

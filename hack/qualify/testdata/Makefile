@@ -8,7 +8,8 @@ fails: ; $(PASS); false
 empty: ; echo '--- PASS: TestA (1s)'; echo PASS
 edits: ; $(PASS); touch new.go
 commits: ; $(PASS); git -c user.name=a -c user.email=a@example.com commit --allow-empty -m b
-rebuilds: ; $(PASS); install -D /dev/null $(TARN_CACHE)/vm-bookworm-0123/root.ext4
+flaky: ; $(PASS); test ! -e $(TARN_PREPARED)/broken || { echo '    --- FAIL: TestA/Two (1s)'; false; }
+k8s-programs: ;
 settings: ; $(PASS); test -z '$(TARN_CACHES)$(SCENARIOS)$(filter -short,$(GOFLAGS))' && test '$(TARN_SEED)' -ge 0 && test '$(TARN_REQUIRE_KVM)' = 1
 	! env | grep from-the-caller && test '$(TARN_IMAGE)' = trixie
 cluster: ; echo broken | install -D /dev/stdin build/k8s/run/logs/etcd; false
