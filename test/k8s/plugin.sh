@@ -200,9 +200,11 @@ use-the-trash() {
 
 set-reclaim-policy() { kubectl patch pv "$1" -p "spec: {persistentVolumeReclaimPolicy: $2}" >&2; }
 
-# bind-again VOLUME follows "Bind a released volume" in docs/operations.md.
+# bind-again VOLUME follows "Bind a released volume" in docs/operations.md. It waits until the claim's present volume
+# is detached, because a choice replaces only idle volumes.
 bind-again() {
   kubectl delete pvc orders >&2
+  eventually prints '^$' kubectl get volumeattachments -o name
   await jsonpath='{.status.phase}=Released' "pv/$1"
   kubectl patch pv "$1" --type merge -p '{"spec":{"claimRef":{"uid":null,"resourceVersion":null}}}' >&2
   claim orders tank "volumeName: $1" | apply
