@@ -65,13 +65,15 @@ func TestPassword(t *testing.T) {
 	check(t, err)
 	generated := h.sh(root+"/bin/tarn", "backup", "password")
 	h.setSecret(generated)
-	h.wantText(h.tarn("backup init --json"), "no volume")
+	h.tarn("backup init --json")
 	h.withFile(strings.Replace(secrets, password, generated, 1), "restic cat config")
 }
 
 func TestDoubtfulSetup(t *testing.T) {
 	s := newStore(t)
 	h := newHost(t, s)
+	h.wantText(h.checkTarget(), "secrets in") // a host without volumes gets no warning
+	h.create("unprotected", "nfs", 8*mib, "backup=none")
 	h.wantText(h.checkTarget(), "no volume")
 	files := h.create("data", "nfs", 8*mib)
 	tree := files.change()
