@@ -44,6 +44,12 @@ func (c unitHost) remove(name string) {
 	c.First.Call("csi.v1.Controller/DeleteVolume", `{"volume_id":"tank/`+name+`"}`)
 }
 
+// use publishes a volume and unpublishes it again, as a short-lived pod does.
+func (c unitHost) use(name string) {
+	c.First.Call("csi.v1.Controller/ControllerPublishVolume", `{"volume_id":"tank/`+name+`","node_id":"`+c.NodeID+`","volume_capability":`+lab.Capability+`}`)
+	c.First.Call("csi.v1.Controller/ControllerUnpublishVolume", `{"volume_id":"tank/`+name+`"}`)
+}
+
 // restore uses files that only a privileged restic can read and create.
 func (c unitHost) restore() {
 	const content = "udevadm settle; cd /tank/csi/data; stat -c '%n %A %u:%g %t:%T %y' . *; cksum text /dev/zvol/tank/csi/db"
@@ -64,6 +70,7 @@ cd /tank/csi/data; echo first >text; chown 7:8 text; chmod 6710 text; mknod null
 // downgrade checks the statements of docs/upgrade.md about version 0.3.0, and upgrades again.
 func (c unitHost) downgrade() {
 	g := c.First
+	c.use("data") // this makes the restored volume its claim's choice, which must outlast the downgrade
 	g.Sh("tarn backup run")
 	c.Eventually(g, hasScheduled("tank/csi/data", 1)+"; "+hasScheduled("tank/csi/db", 1))
 	g.Call("csi.v1.Controller/CreateSnapshot", `{"source_volume_id":"tank/data","name":"good"}`)
@@ -78,10 +85,8 @@ func (c unitHost) downgrade() {
 	c.install(lab.PreviousTarn, "")
 	c.remove("destroyed")
 	g.Sh("zfs list | grep trashed; ! zfs list | grep destroyed >&2")
-	for _, name := range []string{"data", "db"} {
-		g.Call("csi.v1.Controller/ControllerPublishVolume", `{"volume_id":"tank/`+name+`","node_id":"`+c.NodeID+`","volume_capability":`+lab.Capability+`}`)
-		g.Call("csi.v1.Controller/ControllerUnpublishVolume", `{"volume_id":"tank/`+name+`"}`)
-	}
+	c.use("data")
+	c.use("db")
 	c.Refuses(g, "tarn rollback --yes tank/data good", "tarn-backup", "--destroy-newer")
 	g.Sh("tarn rollback --yes --destroy-newer tank/data good; grep first /tank/csi/data/text")
 	c.remove("db")
