@@ -114,8 +114,8 @@ func newMovableHost(t *testing.T) *proxiedHost {
 
 func TestDrain(t *testing.T) {
 	h := newMovableHost(t)
-	claims, _ := h.pair()
-	for _, c := range claims {
+	claims, saved := h.pair()
+	for i, c := range claims {
 		content := c.change()
 		for _, command := range []string{"run", "restore --as trial/"} {
 			p := h.begin(command + " shop/" + c.name)
@@ -129,6 +129,7 @@ func TestDrain(t *testing.T) {
 			_, err := h.try("backup run shop/" + c.name)
 			return err
 		})
+		c.wantBackup(saved[i]) // this repeats the interrupted restore, which keeps its backup
 		c.wantBackup(content)
 	}
 }
