@@ -65,7 +65,8 @@ func TestPassword(t *testing.T) {
 	check(t, err)
 	generated := h.sh(root+"/bin/tarn", "backup", "password")
 	h.setSecret(generated)
-	h.tarn("backup init --json")
+	h.create("unprotected", "nfs", 8*mib, "backup=none")
+	h.wantText(h.tarn("backup init --json"), "no volume")
 	h.withFile(strings.Replace(secrets, password, generated, 1), "restic cat config")
 }
 

@@ -6,8 +6,9 @@
 PATH=$PATH:${BASH_SOURCE[0]%/*}/../../bin
 
 # shows PATTERN ARGUMENT... and refuses PATTERN ARGUMENT... run the plugin, and match all of its output.
-shows() { local out && out=$(kubectl tarn "${@:2}" 2>&1) && [[ $out =~ $1 ]]; }
-refuses() { local out && ! out=$(kubectl tarn "${@:2}" 2>&1) && [[ $out =~ $1 ]]; }
+# They turn off the shell's trace, which would add the arguments to that output.
+shows() { local out && out=$(set +x && kubectl tarn "${@:2}" 2>&1) && [[ $out =~ $1 ]]; }
+refuses() { local out && ! out=$(set +x && kubectl tarn "${@:2}" 2>&1) && [[ $out =~ $1 ]]; }
 # on-terminal ARGUMENT... gives the plugin a terminal, whose output goes to terminal.txt.
 on-terminal() { script --quiet --flush --return --command "kubectl tarn $*" terminal.txt >&2; }
 # runs SCRIPT VOLUME=CLAIM... waits for the success of a pod.
