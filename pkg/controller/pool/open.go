@@ -32,16 +32,8 @@ func (p *Pool) claim(ctx context.Context) error {
 		return err
 	}
 	if !record.ReadDriverMark(d).IsLocal() {
-		if err := p.cfg.ZFS.Set(ctx, p.Parent, record.DriverSetting(p.cfg.Driver)); err != nil {
-			return WrapError(err, "mark parent dataset %s as owned by this driver", p.Parent)
-		}
-		// Create the container datasets for tombstones and incoming copies now. Otherwise a later
-		// RPC would have to create them, and each reconcile would try to list datasets that do not
-		// exist.
-		for _, dir := range []string{record.TombstoneDir, record.IncomingDir} {
-			if err := p.set.CreateContainer(ctx, p.Dataset(dir)); err != nil {
-				return err
-			}
+		if err := p.WithMarkLock(ctx, p.markParent); err != nil {
+			return err
 		}
 	}
 	if err := p.suspendUnfinished(ctx, d); err != nil {
@@ -55,6 +47,26 @@ func (p *Pool) claim(ctx context.Context) error {
 		return err
 	}
 	p.closeParent(ctx)
+	return nil
+}
+
+// markParent marks the parent dataset as owned by this driver. The caller must be within WithMarkLock.
+func (p *Pool) markParent(ctx context.Context) error {
+	// A first round can have made the parent a standby since the caller has read it. The mark would make it active again.
+	if _, err := p.ReadParent(ctx); err != nil {
+		return err
+	}
+	if err := p.cfg.ZFS.Set(ctx, p.Parent, record.DriverSetting(p.cfg.Driver)); err != nil {
+		return WrapError(err, "mark parent dataset %s as owned by this driver", p.Parent)
+	}
+	// Create the container datasets for tombstones and incoming copies now. Otherwise a later
+	// RPC would have to create them, and each reconcile would try to list datasets that do not
+	// exist.
+	for _, dir := range []string{record.TombstoneDir, record.IncomingDir} {
+		if err := p.set.CreateContainer(ctx, p.Dataset(dir)); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/index"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
@@ -56,6 +58,8 @@ type Pool struct {
 	changes        atomic.Uint64
 	// jobs is the set of running jobs.
 	jobs sync.Map
+	// markLock belongs to WithMarkLock.
+	markLock *semaphore.Weighted
 
 	mu sync.Mutex
 	// err is the reason why the pool is unusable, or nil if it is open.
@@ -89,6 +93,7 @@ func newPool(c Config) *Pool {
 	return &Pool{
 		Layout: record.Layout{Name: c.Name, Parent: c.Parent}, Addresses: c.Addresses, CHAP: c.CHAP, Index: &index.Index{}, ports: c.Ports,
 		Multipath: c.Multipath, Failover: c.Failover, err: fault.New(fault.Unavailable, "pool %q: the driver is starting", c.Name),
+		markLock: semaphore.NewWeighted(1),
 	}
 }
 

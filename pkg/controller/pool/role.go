@@ -1,6 +1,8 @@
 package pool
 
 import (
+	"context"
+	"fmt"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -10,6 +12,16 @@ import (
 
 func standbyError(pool string) error {
 	return fault.New(fault.Unavailable, "this host has only a standby copy of pool %q: use the active host, or see `tarn pool status`", pool)
+}
+
+// WithMarkLock calls write while nothing else writes the driver's mark on the parent dataset. That mark
+// also tells a standby from an active copy.
+func (p *Pool) WithMarkLock(ctx context.Context, write func(context.Context) error) error {
+	if err := p.markLock.Acquire(ctx, 1); err != nil {
+		return fmt.Errorf("cannot wait for another change of parent dataset %s: %w", p.Parent, err)
+	}
+	defer p.markLock.Release(1)
+	return write(ctx)
 }
 
 // SetRole records the role that the parent dataset now has. A standby counts as absent.

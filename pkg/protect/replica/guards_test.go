@@ -177,7 +177,7 @@ func TestOnlyTheActiveCopyOverwritesAStandby(t *testing.T) {
 		},
 		"is not empty": func(_, b *host) { replace(b, nil); b.create("share") },
 		"both hosts have an active copy": func(_, b *host) {
-			b.must(b.SetAll(b.t.Context(), b.parent, []zfs.Setting{record.DriverSetting(rig.Driver)}))
+			b.must(b.storage.SetAll(b.t.Context(), b.parent, []zfs.Setting{record.DriverSetting(rig.Driver)}))
 		},
 		"does not have the active copy": func(a, b *host) {
 			a.isOff.Store(true)

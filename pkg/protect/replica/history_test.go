@@ -12,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/protect/replica/manifest"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // killable runs a change, unless changesLeft has run out. The last change takes effect, but fails.
@@ -29,6 +30,10 @@ func (h *host) killable(do func() error) error {
 }
 
 func (h *host) SetAll(ctx context.Context, name string, list []zfs.Setting) error {
+	setsMark := slices.ContainsFunc(list, func(s zfs.Setting) bool { return s.Name == volume.PropDriver })
+	if setsMark && ctx.Value(markLockKey{}) == nil {
+		h.t.Errorf("the mark of %s is set outside WithMarkLock", name)
+	}
 	return h.killable(func() error { return h.storage.SetAll(ctx, name, list) })
 }
 

@@ -249,6 +249,13 @@ func (h *host) ImportID(context.Context) (string, error) { return fmt.Sprint(h.r
 
 func (h *host) Identity() map[string]string { return map[string]string{"master key": h.masterKey} }
 
+func (h *host) WithMarkLock(ctx context.Context, write func(context.Context) error) error {
+	return write(context.WithValue(ctx, markLockKey{}, true))
+}
+
+// markLockKey is in the context of the calls within WithMarkLock.
+type markLockKey struct{}
+
 func (h *host) SetRole(r record.Role) {
 	if !r.IsStandby {
 		h.isWithdrawn.Store(false)

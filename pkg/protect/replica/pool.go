@@ -139,7 +139,7 @@ func (p *Pool) store(ctx context.Context, l *local, role record.Role) error {
 		role.Revision = l.role.Revision + 1
 		list, err := role.Settings(p.cfg.Driver)
 		if err == nil && l.exists() {
-			err = p.cfg.ZFS.SetAll(ctx, p.Parent, list)
+			err = p.Served.WithMarkLock(ctx, func(ctx context.Context) error { return p.cfg.ZFS.SetAll(ctx, p.Parent, list) })
 		} else if err == nil {
 			if err = p.cfg.ZFS.Create(ctx, zfs.Spec{Name: p.Parent, Properties: append(list, receive.Unmounted)}); err == nil {
 				l.parent, err = p.cfg.ZFS.Get(ctx, p.Parent)

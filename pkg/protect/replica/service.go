@@ -52,6 +52,8 @@ type Served interface {
 	ImportID(ctx context.Context) (string, error)
 	// Identity returns the settings that must be equal on all hosts.
 	Identity() map[string]string
+	// WithMarkLock calls write while the controller cannot mark the parent dataset as its own.
+	WithMarkLock(ctx context.Context, write func(context.Context) error) error
 	// SetRole makes the controller and the directory follow a role.
 	SetRole(record.Role)
 	// StoreFilesystemID stores the ID in the file handles of a published volume.

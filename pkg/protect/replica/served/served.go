@@ -72,6 +72,11 @@ func (s Pool) ImportID(ctx context.Context) (string, error) {
 // Identity calls Settings.
 func (s Pool) Identity() map[string]string { return s.Settings() }
 
+// WithMarkLock has nothing to wait for once the parent has a mark.
+func (s Pool) WithMarkLock(ctx context.Context, write func(context.Context) error) error {
+	return s.Pool.WithMarkLock(ctx, write)
+}
+
 // SetRole takes effect with the next reconcile.
 func (s Pool) SetRole(role record.Role) { s.Pool.SetRole(role) }
 
