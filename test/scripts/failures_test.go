@@ -17,6 +17,7 @@ func TestGuestFailuresEndWithTheOldest(t *testing.T) {
 	oldestFirst := []struct{ name, text string }{
 		{"passed", "PASS\nok  \t<passed>\n"},
 		{"cascade", "a binary \x00 byte\n--- FAIL: <first test>\n    <its message>\n" + details + "--- FAIL: <later test>\nFAIL\n"},
+		{"short", "--- FAIL: <short test>\n    <one line>\n<output of the next test>\n" + details},
 		{"panic", details + "panic: <panic>\n" + details + "FAIL\n"},
 		{"leftover", "PASS\npkg/zfs: left behind: <pool>\nFAIL\n"},
 		{"killed", "FAIL\t<killed>\n"},
@@ -38,7 +39,10 @@ func TestGuestFailuresEndWithTheOldest(t *testing.T) {
 	}
 	out, err := exec.CommandContext(t.Context(), script, dir).CombinedOutput()
 	got := regexp.MustCompile(`<.*>`).FindAllString(string(out), -1)
-	want := []string{"<killed>", "<pool>", "<panic>", "<first test>", "<its message>"}
+	want := []string{
+		"<killed>", "<killed>", "<pool>", "<pool>", "<panic>", "<panic>",
+		"<short test>", "<one line>", "<short test>", "<first test>", "<its message>", "<first test>",
+	}
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("the summary has %q, want %q: %v\n%s", got, want, err, out)
 	}
