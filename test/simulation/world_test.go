@@ -8,9 +8,9 @@ import (
 	"slices"
 	"testing"
 	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 
+	"github.com/tarn-csi/tarn/test/bubble"
 	"github.com/tarn-csi/tarn/test/fake/fakebackup"
 )
 
@@ -52,7 +52,7 @@ func simulate(t *testing.T, next func(*world) (step, bool)) outcome {
 		w.repositories[name].Salt = name
 	}
 	cryptotest.SetGlobalRandom(t, 0) // UUIDs
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w.t = t
 		defer w.catchStop()
 		for x, exists := next(w); exists; x, exists = next(w) {
