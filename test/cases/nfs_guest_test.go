@@ -118,6 +118,10 @@ func TestC20ExportsOutliveTheServersRestart(t *testing.T) {
 	}
 	lose()
 	poll.Until(t, "the daemon exports again by itself", func() bool { return slices.Equal(exportsOf(t, share), before) })
+	// The daemon changes mountd's table first. The kernel can deny the client until the daemon has flushed its caches too.
+	reconciles := func() int { return strings.Count(d.Log(), "reconcile ended") }
+	ended := reconciles()
+	poll.Until(t, "the end of that reconcile", func() bool { return reconciles() > ended })
 	writing(", after the loss")
 
 	// Without the periodic reconcile, publishing to another node restores it.
