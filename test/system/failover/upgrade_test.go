@@ -28,6 +28,7 @@ func TestFailoverWithUpgrade(t *testing.T) {
 				follow(c.Standby, "turn-off-the-caches-and-verify", 0)
 				c.Standby.Sh("tarn ha status 2>&1 | grep 'warning.*cannot report'")
 				follow(active, "turn-off-the-caches-and-verify", 0)
+				follow(active, "protect-the-attached-disks", 0)
 				follow(active, "turn-off-the-caches-and-verify", 1)
 				c.Soon(active, "tarn ha status 2>&1 | grep 'has repaired a copy'")
 				c.Follow(active, "verify-the-copies", 0)
