@@ -179,6 +179,14 @@ const kernelArguments = "console=ttyS0 quiet panic=-1 norandmaps nokaslr mitigat
 // machine disables unused devices, which the guest would spend time probing.
 const machine = "q35,sata=off,smbus=off,i8042=off,vmport=off,hpet=off,usb=off"
 
+// emulatedCPU is an old model, because emulating newer features (protection keys, SMAP, AVX) makes
+// "max" twice as slow.
+//
+// It lacks CMPXCHG16B. Before version 8.0, qemu can leave an earlier instruction's operand in EFLAGS
+// after that instruction (target/i386/tcg/translate.c). The kernel's allocator uses it (mm/slub.c),
+// and an interrupt at that moment crashes the guest.
+const emulatedCPU = "Nehalem,-cx16"
+
 func (g *guest) arguments(kvm bool) []string {
 	file := func(name string) string { return filepath.Join(g.dir, name) }
 	clock, cpu := clockArgument(), accelerator(kvm)
@@ -189,7 +197,7 @@ func (g *guest) arguments(kvm bool) []string {
 		// Each instruction takes 4 ns of the guest's time, and the TSC counts those nanoseconds. Coarse timers avoid
 		// most timer interrupts.
 		clock = " tsc=reliable tsc_early_khz=1000000 highres=off"
-		cpu = []string{"-accel", "tcg,thread=single,tb-size=512", "-cpu", "Nehalem", "-icount", "shift=2"}
+		cpu = []string{"-accel", "tcg,thread=single,tb-size=512", "-cpu", emulatedCPU, "-icount", "shift=2"}
 	}
 	// With -no-reboot, qemu would flush the disks when the guest resets itself. The monitor kills qemu instead.
 	args := []string{"-machine", machine, "-nodefaults", "-no-user-config", "-display", "none", "-nic", "none",
@@ -231,9 +239,7 @@ func accelerator(kvm bool) []string {
 	if kvm {
 		return []string{"-accel", "kvm", "-cpu", "host"}
 	}
-	// Use an old CPU model. Emulating newer features (protection keys, SMAP, AVX) makes "max"
-	// twice as slow.
-	return []string{"-accel", "tcg,thread=multi,tb-size=512", "-cpu", "Nehalem"}
+	return []string{"-accel", "tcg,thread=multi,tb-size=512", "-cpu", emulatedCPU}
 }
 
 // drive returns the qemu arguments for a disk. A persistent disk is reached through its server.

@@ -32,3 +32,20 @@ func TestCoarseTimeDisablesFineTimers(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAnEmulatedCPULacksCMPXCHG16B(t *testing.T) {
+	for _, test := range []struct {
+		option string
+		kvm    bool
+		want   string
+	}{{"--cached", false, "Nehalem,-cx16"}, {"--slow-time", false, "Nehalem,-cx16"}, {"--cached", true, "host"}} {
+		o, err := parseRun([]string{test.option, "--", "true"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		args := (&guest{options: o}).arguments(test.kvm)
+		if cpu := args[slices.Index(args, "-cpu")+1]; cpu != test.want {
+			t.Errorf("%+v: the CPU is %s", test, cpu)
+		}
+	}
+}
