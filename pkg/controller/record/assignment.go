@@ -62,8 +62,9 @@ func (a Assignment) Settings() ([]zfs.Setting, error) {
 
 // Assignment returns the zero value if the property is missing or invalid. A rebind sets the properties before it renames
 // the dataset. The volume belongs to the former cluster until then, because that cluster's ID for it still works.
-func (r *Volume) Assignment() (a Assignment) {
-	if raw, _ := r.Dataset.Own(volume.PropCluster); json.Unmarshal([]byte(raw), &a) != nil {
+func (r *Volume) Assignment() Assignment {
+	a, ok := readJSON[Assignment](r.Dataset, volume.PropCluster)
+	if !ok {
 		return Assignment{}
 	}
 	var name string

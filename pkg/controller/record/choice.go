@@ -2,7 +2,6 @@ package record
 
 import (
 	"cmp"
-	"encoding/json"
 	"maps"
 	"slices"
 
@@ -127,10 +126,7 @@ func (c Choice) Settings() ([]zfs.Setting, error) {
 
 // Choice returns the stored or implied choice. An invalid property counts as missing, so it replaces nothing.
 func (r *Volume) Choice() Choice {
-	var c Choice
-	if raw, _ := r.Dataset.Own(volume.PropChoice); json.Unmarshal([]byte(raw), &c) != nil {
-		c = Choice{}
-	}
+	c, _ := readJSON[Choice](r.Dataset, volume.PropChoice)
 	return c.OrImplied(r.Assignment())
 }
 

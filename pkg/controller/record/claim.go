@@ -26,10 +26,7 @@ type Claims map[string]int64
 // property is missing or damaged. That is safe, because callers can fall back on the real
 // size.
 func ReadClaims(d zfs.Dataset) Claims {
-	var c Claims
-	if raw, ok := d.Own(volume.PropClaimed); !ok || json.Unmarshal([]byte(raw), &c) != nil {
-		return nil
-	}
+	c, _ := readJSON[Claims](d, volume.PropClaimed)
 	return c
 }
 

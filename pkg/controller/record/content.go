@@ -1,8 +1,6 @@
 package record
 
 import (
-	"encoding/json"
-
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -68,9 +66,8 @@ type Content struct {
 // StoredContent returns the content property of d. It returns false if the property is missing or
 // invalid, or if it was received and can therefore be older than the data.
 func StoredContent(d zfs.Dataset) (c Content, ok bool) {
-	stored, _ := d.Own(volume.PropContent)
-	ok = json.Unmarshal([]byte(stored), &c) == nil && (c.Written || !d.IsReceived(volume.PropContent))
-	return c, ok
+	c, ok = readJSON[Content](d, volume.PropContent)
+	return c, ok && (c.Written || !d.IsReceived(volume.PropContent))
 }
 
 // HasGrown reports whether a zvol with the given logicalreferenced has been written to. blankBytes is

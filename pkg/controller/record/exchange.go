@@ -1,7 +1,6 @@
 package record
 
 import (
-	"encoding/json"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
@@ -18,8 +17,8 @@ type Exchange struct {
 
 // ReadExchange returns nil unless a parent dataset has a valid record.
 func ReadExchange(parent zfs.Dataset) *Exchange {
-	var e Exchange
-	if raw, _ := parent.Own(volume.PropExchanging); json.Unmarshal([]byte(raw), &e) != nil || e.Batch == "" || len(e.Pools) == 0 {
+	e, ok := readJSON[Exchange](parent, volume.PropExchanging)
+	if !ok || e.Batch == "" || len(e.Pools) == 0 {
 		return nil
 	}
 	return &e
@@ -47,8 +46,9 @@ type Substitute struct {
 }
 
 // Substitute returns the zero value if the property is missing or invalid.
-func (r *Volume) Substitute() (s Substitute) {
-	if raw, _ := r.Dataset.Own(volume.PropSubstitute); json.Unmarshal([]byte(raw), &s) != nil || !volume.ValidComponent(s.ID) {
+func (r *Volume) Substitute() Substitute {
+	s, ok := readJSON[Substitute](r.Dataset, volume.PropSubstitute)
+	if !ok || !volume.ValidComponent(s.ID) {
 		return Substitute{}
 	}
 	return s

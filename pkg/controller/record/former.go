@@ -1,7 +1,6 @@
 package record
 
 import (
-	"encoding/json"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/class"
@@ -29,8 +28,8 @@ type Former struct {
 
 // ReadFormer returns nil unless d has the readable request of a volume of its type.
 func ReadFormer(d zfs.Dataset) *Former {
-	var stored Request
-	if raw, _ := d.Own(volume.PropRequest); json.Unmarshal([]byte(raw), &stored) != nil || len(stored.Capabilities) == 0 {
+	stored, ok := readJSON[Request](d, volume.PropRequest)
+	if !ok || len(stored.Capabilities) == 0 {
 		return nil
 	}
 	p, err := class.FromCanonical(stored.Parameters)
@@ -44,9 +43,7 @@ func ReadFormer(d zfs.Dataset) *Former {
 	if p.Ephemeral {
 		v.Params.Ephemeral, v.owner = false, volume.Owner{}
 	}
-	if raw, _ := d.Own(volume.PropName); json.Unmarshal([]byte(raw), &v.Name) != nil {
-		v.Name = ""
-	}
+	v.Name, _ = readJSON[string](d, volume.PropName)
 	return v
 }
 

@@ -55,11 +55,7 @@ func OwnerSettings(o volume.Owner) []zfs.Setting {
 
 // ReadOwner parses the owner property. A missing or invalid value yields the zero owner.
 func ReadOwner(d zfs.Dataset) volume.Owner {
-	var o volume.Owner
-	raw, _ := d.Own(volume.PropOwner)
-	if err := json.Unmarshal([]byte(raw), &o); err != nil {
-		return volume.Owner{}
-	}
+	o, _ := readJSON[volume.Owner](d, volume.PropOwner)
 	return o
 }
 

@@ -81,8 +81,9 @@ type backupMark struct {
 }
 
 // backupMark returns the zero value unless the property belongs to the volume and its current target.
-func (r *Volume) backupMark() (m backupMark) {
-	if raw, _ := r.Dataset.Own(volume.PropBackup); json.Unmarshal([]byte(raw), &m) != nil || m.UUID != r.UUID || m.Target != r.Policy.Backup {
+func (r *Volume) backupMark() backupMark {
+	m, ok := readJSON[backupMark](r.Dataset, volume.PropBackup)
+	if !ok || m.UUID != r.UUID || m.Target != r.Policy.Backup {
 		return backupMark{}
 	}
 	return m

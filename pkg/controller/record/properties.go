@@ -86,3 +86,17 @@ func jsonSetting(name string, value any) (zfs.Setting, error) {
 	raw, err := json.Marshal(value)
 	return zfs.Setting{Name: name, Value: string(raw)}, err
 }
+
+// readJSON decodes a dataset's own property. It returns the zero value and false if that is missing or invalid.
+// A missing property costs no allocation, because each reconcile asks each volume for several.
+func readJSON[T any](d zfs.Dataset, name string) (zero T, ok bool) {
+	raw, isStored := d.Own(name)
+	if !isStored {
+		return zero, false
+	}
+	var value T
+	if json.Unmarshal([]byte(raw), &value) != nil {
+		return zero, false
+	}
+	return value, true
+}

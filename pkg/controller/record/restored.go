@@ -2,7 +2,6 @@ package record
 
 import (
 	"cmp"
-	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -98,10 +97,8 @@ func (r Restored) Replacing(uuids ...string) Restored {
 }
 
 // ReadRestored returns the zero value if the property is missing or invalid.
-func ReadRestored(d zfs.Dataset) (r Restored) {
-	if raw, _ := d.Own(volume.PropRestored); json.Unmarshal([]byte(raw), &r) != nil {
-		return Restored{}
-	}
+func ReadRestored(d zfs.Dataset) Restored {
+	r, _ := readJSON[Restored](d, volume.PropRestored)
 	return r
 }
 

@@ -1,7 +1,6 @@
 package record
 
 import (
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -42,14 +41,7 @@ type Saving struct {
 
 // ReadSavepoints returns the zero value if the property is missing or invalid.
 func ReadSavepoints(d zfs.Dataset) Savepoints {
-	raw, ok := d.Own(volume.PropSavepoints)
-	if !ok { // each reconcile calls this for each volume, so it must not allocate
-		return Savepoints{}
-	}
-	var s Savepoints
-	if json.Unmarshal([]byte(raw), &s) != nil {
-		return Savepoints{}
-	}
+	s, _ := readJSON[Savepoints](d, volume.PropSavepoints)
 	return s
 }
 

@@ -1,8 +1,6 @@
 package record
 
 import (
-	"encoding/json"
-
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -24,10 +22,7 @@ func SnapshotObjectOf(parameters map[string]string) SnapshotObject {
 
 // ReadSnapshotObject returns the zero value if a snapshot's property is missing or invalid.
 func ReadSnapshotObject(d zfs.Dataset) SnapshotObject {
-	var o SnapshotObject
-	if raw, _ := d.Own(volume.PropSnapshot); json.Unmarshal([]byte(raw), &o) != nil {
-		return SnapshotObject{}
-	}
+	o, _ := readJSON[SnapshotObject](d, volume.PropSnapshot)
 	return o
 }
 
@@ -42,9 +37,6 @@ func (o SnapshotObject) AppendTo(list []zfs.Setting) ([]zfs.Setting, error) {
 
 // GroupNameOf returns the name of the group to which a snapshot belongs, or "".
 func GroupNameOf(d zfs.Dataset) string {
-	var g Group
-	if raw, _ := d.Own(volume.PropGroup); json.Unmarshal([]byte(raw), &g) != nil {
-		return ""
-	}
+	g, _ := readJSON[Group](d, volume.PropGroup)
 	return g.Name
 }

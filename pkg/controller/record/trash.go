@@ -60,8 +60,8 @@ func (r *Volume) Retention() (time.Duration, bool) {
 	if ReadOwner(r.Dataset).Pod != "" { // only an ephemeral volume belongs to a pod
 		return 0, true
 	}
-	var stored Request
-	if raw, _ := r.Dataset.Own(volume.PropRequest); json.Unmarshal([]byte(raw), &stored) != nil {
+	stored, ok := readJSON[Request](r.Dataset, volume.PropRequest)
+	if !ok {
 		return 0, false
 	}
 	if stored.Parameters[class.ParamEphemeral] == "true" {
