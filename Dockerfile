@@ -4,7 +4,7 @@
 #     docker build --build-arg VERSION=v1.0.0 --tag registry.example.com/tarn:v1.0.0 .
 #
 # To build without a registry, add: --build-arg GO_IMAGE=localhost/go --build-arg BASE_IMAGE=localhost/base
-ARG GO_IMAGE=docker.io/library/golang:1.26.8
+ARG GO_IMAGE=docker.io/library/golang:1.27.5
 ARG BASE_IMAGE=scratch
 
 FROM ${GO_IMAGE} AS build

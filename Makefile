@@ -1,4 +1,4 @@
-# Run `make help` for the main targets, and `make help-all` for all. Each target installs the tools that it needs.
+# Run `make help` for the main targets, and `make help-all` for all. Each target installs the tools that it needs, except Node.js.
 
 # NixOS has no /bin/bash, so make looks for the shell in PATH.
 SHELL := bash
@@ -100,7 +100,7 @@ fuzz: ## [5 min] Run each fuzz target with 200,000 inputs; FUZZ=5000x sets anoth
 
 .PHONY: interop
 interop: ## [5 min] Test against the clients and servers of other projects (the first run compiles parts of Kubernetes)
-	command -v npm >/dev/null || { apt-get update -q && apt-get install -qy --no-install-recommends npm; }
+	command -v npm >/dev/null || { echo 'npm is missing: install Node.js 26 or later' >&2; exit 1; }
 	cd test/interop && CGO_ENABLED=0 ../../$(GO) test -count 1 ./...
 
 .PHONY: image

@@ -20,7 +20,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:
-      image: golang:1.26.8-bookworm
+      image: golang:1.27.5-bookworm
       # The tests create namespaces and start VMs.
       options: --privileged --init
     steps:
@@ -33,7 +33,7 @@ jobs:
   packaging:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    container: golang:1.26.8-bookworm
+    container: golang:1.27.5-bookworm
     steps:
       - uses: actions/checkout@v5
         with:

@@ -19,7 +19,7 @@ jobs:
   plan:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
-    container: golang:1.26.8-bookworm
+    container: golang:1.27.5-bookworm
     outputs:
       pieces: ${{ steps.list.outputs.pieces }}
     steps:
@@ -42,7 +42,7 @@ jobs:
     # The tools and the piece have two hours each.
     timeout-minutes: 250
     container:
-      image: golang:1.26.8-bookworm
+      image: golang:1.27.5-bookworm
       # Without /dev/kvm, the container does not start. TARN_REQUIRE_KVM covers a device that does not work.
       options: --privileged --init --device /dev/kvm
     env:

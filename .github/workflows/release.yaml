@@ -20,7 +20,7 @@ jobs:
     needs: [ci, qualify]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    container: golang:1.26.8-bookworm
+    container: golang:1.27.5-bookworm
     permissions:
       contents: write
       packages: write

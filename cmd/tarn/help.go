@@ -65,10 +65,10 @@ func splitFlags(c *cobra.Command) (own, settings *pflag.FlagSet) {
 
 func printUsage(c *cobra.Command) error {
 	own, settings := splitFlags(c)
-	text := fmt.Sprintf("Usage:\n  %s\n\nExamples:\n%s\n\nFlags:\n%s", c.UseLine(), c.Example, own.FlagUsagesWrapped(help.Width))
+	text := fmt.Sprintf("Usage:\n  %s\n\nExamples:\n%s\n\nFlags:\n%s", c.UseLine(), c.Example, help.FlagUsages(own))
 	switch {
 	case listsSettings(c):
-		text += "\nConfiguration flags (these override the --config file):\n" + settings.FlagUsagesWrapped(help.Width)
+		text += "\nConfiguration flags (these override the --config file):\n" + help.FlagUsages(settings)
 	case settings.HasFlags():
 		text += "\n" + settingsHint + "\n"
 	}

@@ -21,8 +21,7 @@ func main() {
 	if err == nil {
 		return
 	}
-	var code exitCode
-	if errors.As(err, &code) {
+	if code, ok := errors.AsType[exitCode](err); ok {
 		os.Exit(int(code))
 	}
 	root.PrintErrln("tarn:", err)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -28,17 +29,17 @@ func explainArguments(c *cobra.Command, args []string, valid cobra.PositionalArg
 	if valid == nil || valid(c, args) == nil {
 		return nil
 	}
-	for n := len(args) - 1; n >= 0; n-- {
+	for n, arg := range slices.Backward(args) {
 		if valid(c, args[:n]) != nil {
 			continue
 		}
 		advice := fmt.Sprintf("the usage is `%s`", c.UseLine())
-		if _, isBool := input.Bool(args[n]); isBool {
-			advice = "join a switch and its value with =, as in --FLAG=" + args[n]
+		if _, isBool := input.Bool(arg); isBool {
+			advice = "join a switch and its value with =, as in --FLAG=" + arg
 		} else if n == 0 && c.Flags().Lookup("driver-name") != nil {
 			advice = "pass a configuration file with --config FILE, and separate the values of a flag with commas"
 		}
-		return fmt.Errorf("unexpected argument %q: %s", args[n], advice)
+		return fmt.Errorf("unexpected argument %q: %s", arg, advice)
 	}
 	return fmt.Errorf("an argument is missing: the usage is `%s`", c.UseLine())
 }

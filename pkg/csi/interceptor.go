@@ -43,8 +43,7 @@ func Interceptor(log logrus.FieldLogger, deadline time.Duration) grpc.UnaryServe
 		}
 		start := time.Now()
 		resp, err := recoverer(ctx, req, info, handler)
-		var p *op.PanicError
-		if errors.As(err, &p) {
+		if p, ok := errors.AsType[*op.PanicError](err); ok {
 			entry = entry.WithField("stack", string(p.Stack))
 		}
 		err = toStatus(ctx, err)

@@ -54,7 +54,7 @@ func TestARequestWithoutARequiredFieldIsRefusedBeforeAnythingIsLookedUp(t *testi
 		{n.NodeExpandVolume, &csi.NodeExpandVolumeRequest{VolumeId: "v", VolumePath: "/t"}, "volume_id volume_path"},
 		{n.NodeGetVolumeHealth, &csi.NodeGetVolumeHealthRequest{VolumeId: "v"}, "volume_id"},
 	} {
-		for _, field := range strings.Fields(r.required) {
+		for field := range strings.FieldsSeq(r.required) {
 			req := proto.Clone(r.req)
 			m := req.ProtoReflect()
 			m.Clear(m.Descriptor().Fields().ByName(protoreflect.Name(field)))

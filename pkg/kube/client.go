@@ -49,8 +49,7 @@ func (e *Error) Error() string {
 
 // StatusCode returns the HTTP status code if err is an *Error, and 0 otherwise.
 func StatusCode(err error) int {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Code
 	}
 	return 0

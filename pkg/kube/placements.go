@@ -8,8 +8,7 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -84,7 +83,7 @@ func (s Placements) path(component string) string {
 // Create records a placement. It returns false if the name already has one.
 func (s Placements) Create(ctx context.Context, name, pool string) (Placement, bool, error) {
 	var l lease
-	call := uuid.NewString()
+	call := uuid.New().String()
 	err := s.API.Create(ctx, s.API.leases(), map[string]any{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": storedMeta{
 		objectMeta:  objectMeta{Name: LeaseName(s.Driver, volume.NameComponent(name))},
 		Labels:      map[string]string{placementLabel: s.Driver},
@@ -101,7 +100,7 @@ func (s Placements) Create(ctx context.Context, name, pool string) (Placement, b
 // It returns false if the placement has changed or is gone.
 func (s Placements) SetRefused(ctx context.Context, p Placement, since time.Time) (Placement, bool, error) {
 	// The API server keeps the version if a patch changes nothing, so the value must be new.
-	call := uuid.NewString()
+	call := uuid.New().String()
 	if !since.IsZero() {
 		call = refusedPrefix + since.UTC().Format(time.RFC3339)
 	}

@@ -48,8 +48,7 @@ func killedAt(t *testing.T, kind string, readOnly bool, mode fakenode.Mode, rebo
 		t.Helper()
 		err := call()
 		if e.Crashed {
-			var p *op.PanicError
-			if !errors.As(err, &p) {
+			if _, ok := errors.AsType[*op.PanicError](err); !ok {
 				t.Fatalf("step %d: got %v", k, err)
 			}
 			killed = true

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	prefix = "iqn.2026-01.io.github.tarn-csi"
-	uuid   = "0123456789abcdef0123456789abcdef"
+	prefix   = "iqn.2026-01.io.github.tarn-csi"
+	someUUID = "0123456789abcdef0123456789abcdef"
 )
 
 func naming(t testing.TB, prefix, instance string) IQNScheme {
@@ -25,7 +25,7 @@ func naming(t testing.TB, prefix, instance string) IQNScheme {
 
 func TestIQNsAreLowerCaseHoweverTheyAreConfigured(t *testing.T) {
 	n := naming(t, "iqn.2003-01.org.example:K8S", "Main")
-	if got, want := n.Target(uuid), "iqn.2003-01.org.example:k8s:main:"+uuid; got != want {
+	if got, want := n.Target(someUUID), "iqn.2003-01.org.example:k8s:main:"+someUUID; got != want {
 		t.Errorf("target is %s, want %s", got, want)
 	}
 	if got, want := n.Initiator("worker-1"), "iqn.2003-01.org.example:k8s:main:node:worker-1"; got != want {
@@ -34,7 +34,7 @@ func TestIQNsAreLowerCaseHoweverTheyAreConfigured(t *testing.T) {
 	if n != naming(t, "iqn.2003-01.org.example:k8s", "main") {
 		t.Error("the same names in lower case make another naming")
 	}
-	if got, ok := n.UUID(n.Target(uuid)); !ok || got != uuid {
+	if got, ok := n.UUID(n.Target(someUUID)); !ok || got != someUUID {
 		t.Errorf("the target's uuid is %q, %t", got, ok)
 	}
 }
@@ -49,8 +49,8 @@ func TestC04EveryIQNFitsOrIsRefusedAtStart(t *testing.T) {
 			}
 			continue
 		}
-		if len(n.Target(uuid)) > MaxIQN || len(n.Initiator(node)) > MaxIQN {
-			t.Errorf("an instance of %d bytes makes names of %d and %d", size, len(n.Target(uuid)), len(n.Initiator(node)))
+		if len(n.Target(someUUID)) > MaxIQN || len(n.Initiator(node)) > MaxIQN {
+			t.Errorf("an instance of %d bytes makes names of %d and %d", size, len(n.Target(someUUID)), len(n.Initiator(node)))
 		}
 	}
 }
@@ -68,8 +68,8 @@ func TestInvalidIQNSchemes(t *testing.T) {
 }
 
 func TestInstancesNeverTakeEachOthersTargets(t *testing.T) {
-	instance := rapid.OneOf(rapid.StringMatching(`[a-z0-9]([a-z0-9.-]{0,6}[a-z0-9])?`), rapid.SampledFrom([]string{"node", uuid}))
-	parent := rapid.SampledFrom([]string{prefix, prefix + ":a", prefix + ":a:b", prefix + ":node", prefix + ":" + uuid})
+	instance := rapid.OneOf(rapid.StringMatching(`[a-z0-9]([a-z0-9.-]{0,6}[a-z0-9])?`), rapid.SampledFrom([]string{"node", someUUID}))
+	parent := rapid.SampledFrom([]string{prefix, prefix + ":a", prefix + ":a:b", prefix + ":node", prefix + ":" + someUUID})
 	rapid.Check(t, func(t *rapid.T) {
 		p, q := parent.Draw(t, "p"), parent.Draw(t, "q")
 		i, j := instance.Draw(t, "i"), instance.Draw(t, "j")
@@ -84,16 +84,16 @@ func TestInstancesNeverTakeEachOthersTargets(t *testing.T) {
 		if p == q && i == j {
 			return
 		}
-		if _, ours := a.UUID(b.Target(uuid)); ours || a.BaseIQN() == b.BaseIQN() {
-			t.Fatalf("%s takes %s for its own", a.BaseIQN(), b.Target(uuid))
+		if _, ours := a.UUID(b.Target(someUUID)); ours || a.BaseIQN() == b.BaseIQN() {
+			t.Fatalf("%s takes %s for its own", a.BaseIQN(), b.Target(someUUID))
 		}
 	})
 }
 
 func TestForeignIQNsHaveNoUUID(t *testing.T) {
 	n := naming(t, prefix, "main")
-	for _, s := range []string{"", prefix, n.BaseIQN(), n.BaseIQN() + ":", n.BaseIQN() + ":" + uuid[1:], n.Initiator("worker-1"),
-		strings.ToUpper(n.Target(uuid)), n.Target(uuid) + "\n", n.Target(uuid) + ":x", n.Target("../" + uuid[3:])} {
+	for _, s := range []string{"", prefix, n.BaseIQN(), n.BaseIQN() + ":", n.BaseIQN() + ":" + someUUID[1:], n.Initiator("worker-1"),
+		strings.ToUpper(n.Target(someUUID)), n.Target(someUUID) + "\n", n.Target(someUUID) + ":x", n.Target("../" + someUUID[3:])} {
 		if got, ok := n.UUID(s); ok || got != "" {
 			t.Errorf("%q has uuid %q", s, got)
 		}

@@ -2,9 +2,8 @@ package volume
 
 import (
 	"strings"
-
-	guuid "github.com/google/uuid"
+	"uuid"
 )
 
 // NewUUID returns a random UUID in the format that ValidUUID accepts.
-func NewUUID() string { return strings.ReplaceAll(guuid.NewString(), "-", "") }
+func NewUUID() string { return strings.ReplaceAll(uuid.NewV4().String(), "-", "") }

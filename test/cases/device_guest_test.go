@@ -5,6 +5,7 @@ package cases
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -194,9 +195,7 @@ func TestC55HostileIdsTouchNothing(t *testing.T) {
 	for key, value := range map[string]string{"share": "/faults/csi/../../root", "server": "127.0.0.1,exec"} {
 		v := *good
 		v.info = map[string]string{}
-		for k, have := range good.info {
-			v.info[k] = have
-		}
+		maps.Copy(v.info, good.info)
 		v.info[key] = value
 		wantCode(t, value, v.tryStage(), key, codes.InvalidArgument)
 	}

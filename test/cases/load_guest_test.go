@@ -93,7 +93,7 @@ func compareHost(t *testing.T, parent string, volumes []*storm.Volume) error {
 		return err
 	}
 	for _, file := range found {
-		iqn := strings.Split(strings.TrimPrefix(file, targets+"/"), "/")[0]
+		iqn, _, _ := strings.Cut(strings.TrimPrefix(file, targets+"/"), "/")
 		uuid := iqn[strings.LastIndexByte(iqn, ':')+1:]
 		have = append(have, "target "+uuid)
 		device, err := os.ReadFile(file)

@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
@@ -150,10 +151,5 @@ func isUserData(key string) bool {
 	if strings.HasSuffix(key, "secrets") {
 		return true
 	}
-	for _, name := range userData {
-		if key == name {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(userData, key)
 }

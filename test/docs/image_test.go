@@ -24,7 +24,7 @@ func TestTheImageIsMadeOfWhatThereIs(t *testing.T) {
 	}
 	copied := map[string]bool{}
 	for _, m := range regexp.MustCompile(`(?m)^COPY ([a-z][\w. ]*) \S+$`).FindAllStringSubmatch(file, -1) {
-		for _, name := range strings.Fields(m[1]) {
+		for name := range strings.FieldsSeq(m[1]) {
 			copied[name] = true
 			if _, err := os.Stat(filepath.Join(root, name)); err != nil {
 				t.Error(err)

@@ -71,7 +71,7 @@ func TestUnitsSetTheirVariables(t *testing.T) {
 	for _, name := range units {
 		settings := unit(t, name)
 		for _, s := range settings {
-			for _, word := range strings.Fields(s.value) {
+			for word := range strings.FieldsSeq(s.value) {
 				variable, isVariable := strings.CutPrefix(word, "$")
 				if isVariable && !slices.ContainsFunc(settings, func(s setting) bool {
 					isRequiredFile := s.name == "EnvironmentFile" && !strings.HasPrefix(s.value, "-")

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"testing"
@@ -110,9 +111,7 @@ func createV1(t *testing.T, k kind, name string, bytes int64, source *csi.Volume
 	t.Helper()
 	parameters := map[string]string{}
 	for _, m := range []map[string]string{k.parameters, more} {
-		for key, value := range m {
-			parameters[key] = value
-		}
+		maps.Copy(parameters, m)
 	}
 	r := must[*csi.CreateVolumeResponse](t, "CreateVolume")(controllerV1().CreateVolume(deadline(t), &csi.CreateVolumeRequest{
 		Name: name, CapacityRange: &csi.CapacityRange{RequiredBytes: bytes}, Parameters: parameters,

@@ -44,10 +44,10 @@ type rpcContract struct {
 }
 
 // withoutContract lists the RPCs that describe the driver and name no volume, and
-// those of the SnapshotMetadata service, which Tarn does not offer.
+// those that Tarn does not offer: ControllerGetNodeInfo and the SnapshotMetadata service.
 var withoutContract = []string{
 	"GetPluginInfo", "GetPluginCapabilities", "Probe", "ControllerGetCapabilities", "GroupControllerGetCapabilities",
-	"NodeGetCapabilities", "NodeGetInfo", "NodeGetStorageHealth", "GetMetadataAllocated", "GetMetadataDelta",
+	"NodeGetCapabilities", "NodeGetInfo", "NodeGetStorageHealth", "ControllerGetNodeInfo", "GetMetadataAllocated", "GetMetadataDelta",
 }
 
 // contracts returns the table of RPCs, with requests for the current state.

@@ -3,6 +3,7 @@ package inprocess
 import (
 	"context"
 	"errors"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -66,9 +67,7 @@ var mutants = slices.Concat(storageMutants, nodeMutants, []mutant{
 			resp, err := next(ctx, req)
 			if r, ok := req.(*csiv0.CreateVolumeRequest); ok && err == nil {
 				v := resp.(*csiv0.CreateVolumeResponse).GetVolume()
-				for key, value := range r.GetControllerCreateSecrets() {
-					v.Attributes[key] = value
-				}
+				maps.Copy(v.Attributes, r.GetControllerCreateSecrets())
 			}
 			return resp, err
 		})},

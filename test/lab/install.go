@@ -26,11 +26,11 @@ func (c *Cluster) WriteRoot(g *Guest, units string) {
 // emulated machine.
 func masks(units string) string {
 	commands := "mkdir /etc/systemd/system-generators\n"
-	for _, unit := range strings.Fields(units + " systemd-logind.service multipathd.service multipathd.socket lvm2-monitor.service logd.service blk-availability.service" +
+	for unit := range strings.FieldsSeq(units + " systemd-logind.service multipathd.service multipathd.socket lvm2-monitor.service logd.service blk-availability.service" +
 		" systemd-networkd.service systemd-networkd.socket systemd-networkd-wait-online.service") {
 		commands += "symlink /etc/systemd/system/" + unit + " /dev/null\n"
 	}
-	for _, name := range strings.Fields("sysv getty gpt-auto cryptsetup veritysetup integritysetup hibernate-resume debug run rc-local system-update") {
+	for name := range strings.FieldsSeq("sysv getty gpt-auto cryptsetup veritysetup integritysetup hibernate-resume debug run rc-local system-update") {
 		commands += "symlink /etc/systemd/system-generators/systemd-" + name + "-generator /dev/null\n"
 	}
 	return commands

@@ -7,11 +7,10 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
-func oldName() string { return "pvc-" + uuid.NewString() }
+func oldName() string { return "pvc-" + uuid.New().String() }
 
 // newOldApp deploys claims, and gives them volumes of zfs-localpv.
 func (s *site) newOldApp(t *testing.T, tool string, claims map[string]*claim) *app {

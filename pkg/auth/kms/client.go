@@ -11,8 +11,8 @@ import (
 	"net"
 	"sync"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/sirupsen/logrus"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
@@ -127,7 +127,7 @@ func (c *Client) wrap(ctx context.Context, key []byte) (Wrapped, error) {
 // wrapWith wraps a key, and discards the result unless the plugin used the given key ID.
 func (c *Client) wrapWith(ctx context.Context, key []byte, keyID string) (Wrapped, error) {
 	answer, err := call(ctx, c, "Encrypt", func(ctx context.Context) (*api.EncryptResponse, error) {
-		return c.plugin.Encrypt(ctx, &api.EncryptRequest{Plaintext: key, Uid: uuid.NewString()})
+		return c.plugin.Encrypt(ctx, &api.EncryptRequest{Plaintext: key, Uid: uuid.New().String()})
 	})
 	if err != nil {
 		return Wrapped{}, cmp.Or(c.diagnose(ctx, err), err)
@@ -167,7 +167,7 @@ func (c *Client) Unwrap(ctx context.Context, w Wrapped) ([]byte, error) {
 
 func (c *Client) decrypt(ctx context.Context, w Wrapped) ([]byte, error) {
 	answer, err := call(ctx, c, "Decrypt", func(ctx context.Context) (*api.DecryptResponse, error) {
-		return c.plugin.Decrypt(ctx, &api.DecryptRequest{Ciphertext: w.Ciphertext, KeyId: w.KeyID, Annotations: w.Annotations, Uid: uuid.NewString()})
+		return c.plugin.Decrypt(ctx, &api.DecryptRequest{Ciphertext: w.Ciphertext, KeyId: w.KeyID, Annotations: w.Annotations, Uid: uuid.New().String()})
 	})
 	if err == nil {
 		c.recordDecryption(w.KeyID)

@@ -22,9 +22,9 @@ func TestDetectFollowsIDAndThenItsRelatives(t *testing.T) {
 		"ID=manjaro\nID_LIKE=arch\n":                        Arch,
 		"ID=alpine\n":                                       Alpine,
 		"BUILD_ID=\"25.05\"\nID=nixos\nID_LIKE=\"\"\n":      NixOS,
-		"ID=talos\n":                   Talos,
-		"ID=flatcar\nID_LIKE=coreos\n": Unknown,
-		"":                             Unknown,
+		"ID=talos\n":                                        Talos,
+		"ID=flatcar\nID_LIKE=coreos\n":                      Unknown,
+		"":                                                  Unknown,
 	} {
 		if got := withRelease(text).Family; got != want {
 			t.Errorf("%q: got family %d, want %d", text, got, want)

@@ -60,8 +60,7 @@ func (e *Error) Unwrap() []error {
 
 // Kind returns the kind of the outermost Error in err's chain, or nil.
 func Kind(err error) error {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Kind
 	}
 	return nil

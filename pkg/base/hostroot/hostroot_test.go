@@ -1,6 +1,7 @@
 package hostroot
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -19,9 +20,7 @@ func TestCheckHostNamespaces(t *testing.T) {
 	} {
 		proc := t.TempDir()
 		links := map[string]string{"self": "4711", "1/ns/net": "net:[1]", "1/ns/ipc": "ipc:[2]", "4711/ns/net": "net:[1]", "4711/ns/ipc": "ipc:[2]", "17/ns/net": "net:[1]", "17/ns/ipc": "ipc:[2]"}
-		for name, to := range change {
-			links[name] = to
-		}
+		maps.Copy(links, change)
 		for name, to := range links {
 			path := filepath.Join(proc, name)
 			if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {

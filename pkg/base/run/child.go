@@ -126,8 +126,7 @@ func (k *child) wait(ctx context.Context) error {
 
 func (k *child) wrapError(ctx context.Context, err error) error {
 	e := &Error{Line: k.line(), Code: -1, Stderr: k.stderrSummary(&k.stderr), Err: err}
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		e.Code = exit.ExitCode()
 	}
 	if errors.Is(err, exec.ErrNotFound) {

@@ -26,7 +26,7 @@ func pids(t *testing.T, path string) []int {
 			return false
 		}
 		list = nil
-		for _, field := range strings.Fields(string(raw)) {
+		for field := range strings.FieldsSeq(string(raw)) {
 			pid, err := strconv.Atoi(field)
 			if err != nil {
 				t.Fatal(err)

@@ -91,8 +91,7 @@ func ExitCode(err error) int {
 	if err == nil {
 		return 0
 	}
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Code
 	}
 	return -1
@@ -100,8 +99,7 @@ func ExitCode(err error) int {
 
 // Stderr returns the stderr output stored in err, or "".
 func Stderr(err error) string {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Stderr
 	}
 	return ""

@@ -11,9 +11,6 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Width is the column at which the descriptions of flags wrap.
-const Width = 100
-
 // Program is one of the two programs, by the name that the user types.
 type Program string
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -80,7 +79,7 @@ func (p Program) firstCommand() string {
 func (p Program) explainFlag(c *cobra.Command, err error) error {
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		cause := invalid.Unwrap()
-		if invalid.GetFlag().Value.Type() == "bool" && errors.Is(cause, strconv.ErrSyntax) {
+		if invalid.GetFlag().Value.Type() == "bool" {
 			cause = errors.New("it must be " + input.WantBool)
 		}
 		return fmt.Errorf("--%s is %q; %w", invalid.GetFlag().Name, invalid.GetValue(), cause)

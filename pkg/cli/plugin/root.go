@@ -82,7 +82,7 @@ func Root(signals chan<- os.Signal) *cobra.Command {
 	}
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
-	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages ", fmt.Sprintf(".FlagUsagesWrapped %d ", help.Width)))
+	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages ", " | flagUsages "))
 	bindGlobalFlags(root.PersistentFlags())
 	groups := map[string]*cobra.Command{}
 	for _, spec := range commands {
@@ -128,3 +128,6 @@ func (c command) checkOperands(cmd *cobra.Command, args []string) error {
 func (c command) isVolume(operand int) bool {
 	return strings.Contains(c.operands, "CLAIM...") || operand == 0 && strings.Contains(c.operands, "CLAIM")
 }
+
+// cobra keeps the functions of all templates in one map, without a lock.
+func init() { cobra.AddTemplateFunc("flagUsages", help.FlagUsages) }

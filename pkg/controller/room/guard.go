@@ -273,8 +273,7 @@ func (g *Guard) Check(ctx context.Context, job Job, plan *Plan) error {
 	l.ledger.mu.Lock()
 	r, err := l.admit(ctx, plan.bytes[l.ledger])
 	l.ledger.mu.Unlock()
-	var no *refusal
-	if errors.As(err, &no) {
+	if no, ok := errors.AsType[*refusal](err); ok {
 		fits := false
 		err = nil
 		if no.wanted > 0 {

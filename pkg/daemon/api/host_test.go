@@ -42,7 +42,7 @@ func TestCommandsGetEachReleasedName(t *testing.T) {
 		unpublish/force volumes/clone volumes/find volumes/protect`
 	h := hostWithAllCalls(t)
 	handlers := h.ForCommands().Handlers()
-	for _, name := range strings.Fields(namesForRouters + " " + onlyForCommands) {
+	for name := range strings.FieldsSeq(namesForRouters + " " + onlyForCommands) {
 		if handlers[name] == nil {
 			t.Errorf("the admin socket lacks %s", name)
 		}

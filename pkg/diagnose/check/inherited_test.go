@@ -21,7 +21,7 @@ func TestInheritedPropertiesAreNamedWithTheirRemedy(t *testing.T) {
 		name, _, _ := strings.Cut(setting, "=")
 		want(t, named(t, findings(setting), name+" of tank/csi"), status, name+"=")
 	}
-	for _, setting := range strings.Fields("readonly=off sync=always snapdir=disabled copies=1 casesensitivity=mixed") {
+	for setting := range strings.FieldsSeq("readonly=off sync=always snapdir=disabled copies=1 casesensitivity=mixed") {
 		if list := findings(setting); len(list) > 0 {
 			t.Errorf("%s: %v", setting, list)
 		}

@@ -75,7 +75,7 @@ func (u *units) readOrder(path, name string) {
 	text = strings.ReplaceAll(text, "\\\n", " ")
 	for line := range strings.Lines(text) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-		for _, other := range strings.Fields(value) {
+		for other := range strings.FieldsSeq(value) {
 			switch strings.TrimSpace(key) {
 			case "After":
 				u.before[name] = append(u.before[name], other)

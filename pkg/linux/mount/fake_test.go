@@ -262,8 +262,8 @@ func fakeUmount(w fakeTools, args []string) int {
 		return complain(1, "this umount would look at the mount point")
 	}
 	lines := strings.Split(strings.TrimSpace(w.get("mountinfo")), "\n")
-	for i := len(lines) - 1; i >= 0; i-- {
-		if strings.Split(lines[i], " ")[4] == target {
+	for i, line := range slices.Backward(lines) {
+		if strings.Split(line, " ")[4] == target {
 			w.set("mountinfo", strings.Join(slices.Delete(lines, i, i+1), "\n")+"\n")
 			if w.mode("umount") == "done but failed" {
 				return 32

@@ -53,8 +53,8 @@ func (i Info) ReadOnly() bool {
 // cannot hang on an unresponsive server.
 //
 // The table is parsed with the mountinfo package, because ParseMountInfo in mount-utils has
-// three defects. ParseMountInfo fails if a mount has an empty source (mount -t tmpfs ""
-// DIR), splits paths at Unicode spaces, and does not decode \040.
+// two defects. ParseMountInfo fails if a mount has an empty source (mount -t tmpfs ""
+// DIR), and splits paths at Unicode spaces.
 func (m *Mounter) Mounts(ctx context.Context) ([]Info, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err

@@ -42,11 +42,9 @@ func classify(err error, name string, others ...string) error {
 	if err == nil {
 		return nil
 	}
-	var lib *gozfs.Error
-	if errors.As(err, &lib) {
+	if lib, ok := errors.AsType[*gozfs.Error](err); ok {
 		failed := &run.Error{Line: lib.Debug, Code: -1, Stderr: strings.TrimSpace(lib.Stderr), Err: lib.Err}
-		var exit *exec.ExitError
-		if errors.As(lib.Err, &exit) {
+		if exit, ok := errors.AsType[*exec.ExitError](lib.Err); ok {
 			failed.Code = exit.ExitCode()
 		}
 		err = failed
@@ -155,8 +153,7 @@ func textAfterName(text, name string) (string, bool) {
 }
 
 func withCause(err, cause error) error {
-	var c *causeError
-	if errors.As(err, &c) {
+	if c, ok := errors.AsType[*causeError](err); ok {
 		err = c.err
 	}
 	return &causeError{cause: cause, err: err}

@@ -39,14 +39,14 @@ func (w *world) sameAsGet(name string) {
 	w.works(err)
 	want := w.get(name)
 	equal(w, name+": the type", got.Type(), want.Type())
-	for _, property := range strings.Fields(`atime canmount sync refquota volblocksize volsize refreservation reservation usedbydataset usedbyrefreservation
+	for property := range strings.FieldsSeq(`atime canmount sync refquota volblocksize volsize refreservation reservation usedbydataset usedbyrefreservation
 		clones userrefs encryptionroot guid keystatus logicalreferenced referenced a:inherited a:3 tarn:name tarn:empty tarn:size`) {
 		g, _ := got.Value(property)
 		v, _ := want.Value(property)
 		equal(w, name+": "+property, g, v)
 	}
 	equal(w, name+": has available space", got.Bytes("available") > 0, want.Bytes("available") > 0) // the amount varies
-	for _, property := range strings.Fields("canmount mountpoint sync a:inherited tarn:name tarn:empty tarn:size") {
+	for property := range strings.FieldsSeq("canmount mountpoint sync a:inherited tarn:name tarn:empty tarn:size") {
 		for source, read := range map[string]func(zfs.Dataset, string) (string, bool){"own": zfs.Dataset.Own, "local": zfs.Dataset.Local} {
 			g, gotOK := read(got, property)
 			v, wantOK := read(want, property)

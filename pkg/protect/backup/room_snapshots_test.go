@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -12,9 +13,7 @@ import (
 
 func (h *host) thickWith(name string, bytes int64) {
 	r := rig.Sized(rig.Request(name, nfs), 8*rig.MiB, 0)
-	for k, v := range map[string]string{"backup": "offsite", namespaceKey: "shop", claimKey: name, "csi.storage.k8s.io/pv/name": name, "thin": "false"} {
-		r.Parameters[k] = v
-	}
+	maps.Copy(r.Parameters, map[string]string{"backup": "offsite", namespaceKey: "shop", claimKey: name, "csi.storage.k8s.io/pv/name": name, "thin": "false"})
 	h.MustCreate(r)
 	rig.Must(h.T, h.Pool.Write(dataset(name), bytes))
 	h.write(name, name+"1")

@@ -107,7 +107,7 @@ func descriptorChanges(file *descriptorpb.FileDescriptorProto) []change {
 					if value.GetNumber() != 0 { // proto3 requires the zero value
 						add(at+" value number", func() { value.Number = proto.Int32(99) })
 					}
-					add(at+" value name", func() { value.Name = proto.String("OTHER") })
+					add(at+" value name", func() { value.Name = new("OTHER") })
 				}
 			}
 		}
@@ -117,11 +117,11 @@ func descriptorChanges(file *descriptorpb.FileDescriptorProto) []change {
 	for _, service := range file.Service {
 		for _, method := range service.Method {
 			at := service.GetName() + "." + method.GetName()
-			add(at+" name", func() { method.Name = proto.String("Other") })
-			add(at+" input", func() { method.InputType = proto.String(".csi.v0.Volume") })
-			add(at+" output", func() { method.OutputType = proto.String(".csi.v0.Volume") })
-			add(at+" client stream", func() { method.ClientStreaming = proto.Bool(true) })
-			add(at+" server stream", func() { method.ServerStreaming = proto.Bool(true) })
+			add(at+" name", func() { method.Name = new("Other") })
+			add(at+" input", func() { method.InputType = new(".csi.v0.Volume") })
+			add(at+" output", func() { method.OutputType = new(".csi.v0.Volume") })
+			add(at+" client stream", func() { method.ClientStreaming = new(true) })
+			add(at+" server stream", func() { method.ServerStreaming = new(true) })
 		}
 	}
 	return list
@@ -130,7 +130,7 @@ func descriptorChanges(file *descriptorpb.FileDescriptorProto) []change {
 func fieldChanges(add func(string, func()), at string, field *descriptorpb.FieldDescriptorProto) {
 	repeated := field.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REPEATED
 	add(at+" number", func() { field.Number = proto.Int32(99) })
-	add(at+" name", func() { field.Name, field.JsonName = proto.String("other"), nil })
+	add(at+" name", func() { field.Name, field.JsonName = new("other"), nil })
 	add(at+" type", func() {
 		field.Type, field.TypeName = descriptorpb.FieldDescriptorProto_TYPE_BYTES.Enum(), nil
 	})

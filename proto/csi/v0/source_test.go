@@ -3,6 +3,7 @@ package csiv0
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -33,9 +34,9 @@ func sourceTable(text string) ([]string, error) {
 		known       = map[string]bool{}
 	)
 	owner := func() *sourceBlock { // the innermost open block other than a oneof
-		for i := len(open) - 1; i >= 0; i-- {
-			if open[i].kind != "oneof" {
-				return open[i]
+		for _, o := range slices.Backward(open) {
+			if o.kind != "oneof" {
+				return o
 			}
 		}
 		return &sourceBlock{}

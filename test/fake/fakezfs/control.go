@@ -2,6 +2,7 @@ package fakezfs
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -86,9 +87,7 @@ func (f *ZFS) Receive(name string) error {
 	if err != nil {
 		return err
 	}
-	for property, value := range n.local {
-		n.received[property] = value
-	}
+	maps.Copy(n.received, n.local)
 	n.local = map[string]string{}
 	return nil
 }

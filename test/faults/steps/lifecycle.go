@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -169,9 +170,7 @@ func (l *lifecycle) create(name, volume string, source func() *csi.VolumeContent
 		if source != nil {
 			r.VolumeContentSource = source()
 		}
-		for k, v := range l.use.Parameters {
-			r.Parameters[k] = v
-		}
+		maps.Copy(r.Parameters, l.use.Parameters)
 		if mode != "" {
 			r.Parameters["cloneMode"] = mode
 		}

@@ -98,7 +98,7 @@ func TestGRPCGoFollowsAMove(t *testing.T) {
 func TestGRPCJSFollowsAMove(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.CopyFS(dir, os.DirFS("js")))
-	install := exec.CommandContext(t.Context(), "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline")
+	install := exec.CommandContext(t.Context(), "npm", "ci", "--engine-strict", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline")
 	install.Dir = dir
 	if output, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("cannot install the client with npm: %v\n%s", err, output)

@@ -169,7 +169,7 @@ func TestKubernetesTakesTheChart(t *testing.T) {
 			if name != "appliance" {
 				values["ephemeral"] = map[string]any{"pool": "tank"}
 			}
-			return render.Template(name, values, "v1.37.2")
+			return render.Template(name, values, "v1.37.3")
 		})
 	}
 }

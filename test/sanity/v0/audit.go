@@ -2,6 +2,7 @@ package sanityv0
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -122,10 +123,8 @@ func (a *audit) text(at, what, s string) {
 
 func (a *audit) breaks(r rule, format string, args ...any) {
 	line := fmt.Sprintf(format, args...)
-	for _, l := range a.broken[r] {
-		if l == line {
-			return
-		}
+	if slices.Contains(a.broken[r], line) {
+		return
 	}
 	a.broken[r] = append(a.broken[r], line)
 }

@@ -57,6 +57,8 @@ var NeverRun = map[string]string{
 	"ListVolumes pagination should detect volumes added between pages":                                           "csi-test itself has it pending",
 	"when publishing more volumes than the node max attach limit":                                                "it makes as many volumes as a node can attach",
 	"CreateSnapshot [Controller Server] should succeed when creating a snapshot with accessibility requirements": "snapshots are where their volume is: SNAPSHOT_ACCESSIBILITY_CONSTRAINTS is not offered",
+	"ControllerGetNodeInfo [Controller Server]":                                                                  "each node describes itself: GET_NODE_INFO is not offered",
+	"NodeGetInfo should return appropriate values when controller_get_node_info is set":                          "each node describes itself: NODE_INFO_FROM_CONTROLLER is not offered",
 }
 
 func (k Kind) config() sanity.TestConfig {

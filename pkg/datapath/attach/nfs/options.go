@@ -1,6 +1,9 @@
 package nfs
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Options returns Tarn's default mount options followed by the user's options. A default is
 // omitted if the user overrides it.
@@ -30,10 +33,8 @@ func hasOption(flags []string, names ...string) bool {
 	for _, flag := range flags {
 		for option := range strings.SplitSeq(flag, ",") {
 			name, _, _ := strings.Cut(strings.TrimSpace(option), "=")
-			for _, n := range names {
-				if name == n {
-					return true
-				}
+			if slices.Contains(names, name) {
+				return true
 			}
 		}
 	}

@@ -177,8 +177,7 @@ func (h *Host) do(op, p string, call func(full string) error) error {
 	if err == nil {
 		return nil
 	}
-	var inner *fs.PathError
-	if errors.As(err, &inner) {
+	if inner, ok := errors.AsType[*fs.PathError](err); ok {
 		err = inner.Err
 	}
 	return &fs.PathError{Op: op, Path: full, Err: err}

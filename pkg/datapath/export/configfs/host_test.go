@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -55,7 +56,7 @@ func TestHostOnAPlainDirectory(t *testing.T) {
 	if diff := cmp.Diff(want, list); err != nil || diff != "" {
 		t.Fatalf("%v\n%s", err, diff)
 	}
-	if list, err = h.List("a"); err != nil || !has(list, configfs.Entry{Name: "relative", Kind: configfs.Link, Target: "attribute"}) {
+	if list, err = h.List("a"); err != nil || !slices.Contains(list, configfs.Entry{Name: "relative", Kind: configfs.Link, Target: "attribute"}) {
 		t.Fatalf("%v %v", list, err)
 	}
 	if err := errors.Join(h.Unlink("link"), h.Rmdir("a/b")); err != nil {

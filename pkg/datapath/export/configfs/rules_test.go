@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -129,15 +130,6 @@ func (r *rig) empty(dir string) {
 			_ = r.fs.Rmdir(p)
 		}
 	}
-}
-
-func has(list []configfs.Entry, want configfs.Entry) bool {
-	for _, e := range list {
-		if e == want {
-			return true
-		}
-	}
-	return false
 }
 
 func testRules(t *testing.T, newRig func(t *testing.T) *rig) {
@@ -281,9 +273,9 @@ var treeRules = []rule{
 		r.must(err)
 		inACL, err := r.fs.List(mapped)
 		r.must(err)
-		if !has(list, configfs.Entry{Name: "b", Kind: configfs.Link, Target: back}) ||
-			!has(inACL, configfs.Entry{Name: "l", Kind: configfs.Link, Target: lun}) ||
-			!has(inACL, configfs.Entry{Name: "write_protect", Kind: configfs.Attribute}) {
+		if !slices.Contains(list, configfs.Entry{Name: "b", Kind: configfs.Link, Target: back}) ||
+			!slices.Contains(inACL, configfs.Entry{Name: "l", Kind: configfs.Link, Target: lun}) ||
+			!slices.Contains(inACL, configfs.Entry{Name: "write_protect", Kind: configfs.Attribute}) {
 			return fmt.Errorf("%v, %v", list, inACL)
 		}
 		return nil
@@ -306,7 +298,7 @@ var treeRules = []rule{
 				if e.Name != name {
 					e.Kind = configfs.Directory
 				}
-				if !has(list, e) {
+				if !slices.Contains(list, e) {
 					return fmt.Errorf("no %s in %s: %v", name, dir, list)
 				}
 			}

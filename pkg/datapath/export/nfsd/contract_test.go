@@ -138,7 +138,7 @@ func (w *world) volume(uuid string, nodes ...string) export.Volume {
 	for i, n := range nodes {
 		list, readOnly := strings.CutPrefix(n, "ro ")
 		g := export.Grant{Node: string(rune('a' + i)), ReadOnly: readOnly}
-		for _, a := range strings.Fields(list) {
+		for a := range strings.FieldsSeq(list) {
 			g.Addresses = append(g.Addresses, netip.MustParseAddr(a))
 		}
 		v.Grants = append(v.Grants, g)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -120,11 +121,9 @@ func run(m *link.Messages, command link.Command) (int, error) {
 	var copying sync.WaitGroup
 	exited := make(chan struct{})
 	for kind, from := range streams.output {
-		copying.Add(1)
-		go func() {
-			defer copying.Done()
+		copying.Go(func() {
 			forward(m.Writer(kind), from, exited)
-		}()
+		})
 	}
 	go handleMessages(m, cmd.Process.Pid, streams, exited)
 
@@ -147,8 +146,8 @@ func lookPath(name, dir string, env []string) (string, int) {
 	candidates := []string{name}
 	if !strings.Contains(name, "/") {
 		candidates = nil
-		for i := len(env) - 1; i >= 0; i-- {
-			if path, ok := strings.CutPrefix(env[i], "PATH="); ok {
+		for _, e := range slices.Backward(env) {
+			if path, ok := strings.CutPrefix(e, "PATH="); ok {
 				for _, folder := range filepath.SplitList(path) {
 					candidates = append(candidates, filepath.Join(folder, name))
 				}

@@ -20,7 +20,7 @@ func chains(name string) (hold, forward *nftables.Chain) {
 	hold = &nftables.Chain{Table: table, Name: "hold", Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityRaw}
 	forward = &nftables.Chain{Table: table, Name: "translate", Type: nftables.ChainTypeNAT,
-		Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATDest - 10)}
+		Hooknum: nftables.ChainHookOutput, Priority: new(*nftables.ChainPriorityNATDest - 10)}
 	return hold, forward
 }
 
