@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -180,7 +181,11 @@ func importBesideNeighbours(t *testing.T) {
 	})
 	defer realhost.Sh(t, "rm", exports)
 	realhost.Sh(t, "zpool", "sync")
-	realhost.Sh(t, "zfs", "set", "quota=15M", filepath.Dir(v.dataset))
+	// The parent also holds the disks of earlier tests. Their size varies, because ext4 zeroes inode tables while it is mounted.
+	parent := filepath.Dir(v.dataset)
+	used := strings.TrimSpace(realhost.Sh(t, "zfs", "list", "-Hpo", "used", parent))
+	usedBytes := must[int64](t, "parse the used space")(strconv.ParseInt(used, 10, 64))
+	realhost.Sh(t, "zfs", "set", fmt.Sprint("quota=", usedBytes+2<<20), parent)
 	v.wantAnswer(importing.CheckImport, nil, "can spare only", exports)
 	v.wantAnswer(importing.Prepare, nil, "can spare only")
 }
