@@ -105,6 +105,10 @@ func TestMistakes(t *testing.T) {
 	h.wantContent(disk.on(h).path(), contents[1])
 	changed := files.on(h).change()
 	h.backup("run", 2)
+	// The copy was written on the host, so it rivals its original until a pod uses it.
+	h.refuses("backup restore --all --plaintext", "several volumes have backups as shop/data")
+	files.on(h).publish()
+	h.backup("run", 2)
 	h.backup("restore --all --plaintext", 2)
 	h.wantContent(files.on(h).path(), changed)
 }
