@@ -144,10 +144,10 @@ func etcdValue(ctx context.Context, key string) (string, error) {
 	return string(answer.Kvs[0].Value), nil
 }
 
-// readTree returns the content of all files below dir, without their preallocated ends.
+// readTree returns the content of all regular files below dir, without their preallocated ends. It follows no links.
 func readTree(dir string) (all []byte, err error) {
 	err = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
+		if err != nil || !entry.Type().IsRegular() {
 			return err
 		}
 		content, err := os.ReadFile(path)
