@@ -155,9 +155,11 @@ a-volume-that-is-bound-by-hand-is-chosen-with-its-first-pod() {
   kubectl patch pv "$volume" -p '{"spec": {"persistentVolumeReclaimPolicy": "Retain"}}' >&2
   kubectl delete pvc cellar >&2
   claim cellar files 'tarn-csi.github.io/rebind: empty'
-  second=$(property cellar tarn:uuid)
+  second=$(property cellar tarn:uuid) empty=$(kubectl get pvc cellar -o jsonpath='{.spec.volumeName}')
   prints "Excluded: +$first" in-controller describe default/cellar --decision
   kubectl delete pvc cellar >&2
+  # A publication misses a volume that is just moving to the trash, and the two then stay rivals.
+  eventually prints '^$' kubectl get pv "$empty" --ignore-not-found -o name
   kubectl patch pv "$volume" -p '{"spec": {"claimRef": {"uid": null, "resourceVersion": null}}}' >&2
   claim cellar files
   property cellar tarn:uuid | diff <(echo "$first") -
