@@ -14,7 +14,7 @@ labels:
 - pairs: {app.kubernetes.io/name: tarn}
 # The images of these objects, with their versions.
 images:
-- {name: tarn, newName: ghcr.io/tarn-csi/tarn, newTag: 0.6.0}
+- {name: tarn, newName: ghcr.io/tarn-csi/tarn, newTag: dev}
 - {name: csi-provisioner, newName: registry.k8s.io/sig-storage/csi-provisioner, newTag: v6.4.0}
 - {name: csi-attacher, newName: registry.k8s.io/sig-storage/csi-attacher, newTag: v4.13.0}
 - {name: csi-resizer, newName: registry.k8s.io/sig-storage/csi-resizer, newTag: v2.3.0}

@@ -11,7 +11,7 @@ components:
 
 # The image that you imported or pushed.
 images:
-- {name: ghcr.io/tarn-csi/tarn, newName: ghcr.io/tarn-csi/tarn, newTag: 0.6.0}
+- {name: ghcr.io/tarn-csi/tarn, newName: ghcr.io/tarn-csi/tarn, newTag: dev}
 
 # Your pools and networks. deploy/samples explains all settings.
 configMapGenerator:

@@ -38,7 +38,7 @@ spec:
       terminationGracePeriodSeconds: 45
       containers:
       - name: tarn
-        image: ghcr.io/tarn-csi/tarn:0.6.0
+        image: ghcr.io/tarn-csi/tarn:dev
         args:
         - serve
         - --log-format=json

@@ -19,7 +19,7 @@ configMapGenerator:
   namespace: tarn
   files: [node.yaml]
 images:
-- {name: tarn, newName: ghcr.io/tarn-csi/tarn, newTag: 0.6.0}
+- {name: tarn, newName: ghcr.io/tarn-csi/tarn, newTag: dev}
 - {name: csi-provisioner, newName: quay.io/k8scsi/csi-provisioner, newTag: v0.2.1}
 - {name: csi-attacher, newName: quay.io/k8scsi/csi-attacher, newTag: v0.2.0}
 - {name: driver-registrar, newName: quay.io/k8scsi/driver-registrar, newTag: v0.2.0}
