@@ -2,6 +2,7 @@ package config
 
 import (
 	"maps"
+	"net"
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
@@ -13,6 +14,37 @@ func (d Directory) MovablePools() map[string][]string {
 	movable := maps.Clone(d.Pools)
 	maps.DeleteFunc(movable, func(_ string, hosts []string) bool { return len(hosts) < 2 && !d.FollowsAll })
 	return movable
+}
+
+// HostsOf returns the directories from which a node follows a pool, or none if it does not follow the pool.
+func (d Directory) HostsOf(pool string) []string {
+	if len(d.Servers) > 0 {
+		return d.Followed()
+	}
+	return d.MovablePools()[pool]
+}
+
+// OtherHosts returns the directories of the other hosts that could serve this host's pools. pair has the addresses of a
+// failover pair, if any. Like the hosts of the replication, they count only if no directory is listed.
+func (c Config) OtherHosts(interfaces []net.Addr, pair []string) []string {
+	_, ownPort, err := net.SplitHostPort(c.Directory.Address)
+	if err != nil {
+		return nil // without a directory, no node follows a pool
+	}
+	servers := slices.Clone(c.Directory.Servers)
+	for _, p := range c.Pools {
+		servers = append(servers, c.Directory.Pools[p.Name]...)
+	}
+	if len(servers) == 0 {
+		for _, host := range slices.Concat(c.Replication.Hosts, pair) {
+			servers = append(servers, net.JoinHostPort(host, ownPort))
+		}
+	}
+	slices.Sort(servers)
+	return slices.DeleteFunc(slices.Compact(servers), func(server string) bool {
+		host, port, _ := net.SplitHostPort(server) // Complete has checked it
+		return port == ownPort && hasAddress(interfaces, host)
+	})
 }
 
 // Followed returns the directories to which a node can subscribe: Servers, and the hosts of MovablePools.

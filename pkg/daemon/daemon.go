@@ -81,6 +81,8 @@ type daemon struct {
 	// source is nil without pools, and binder outside Kubernetes.
 	source *source.Host
 	binder *rebind.Binder
+	// pendingHosts returns the other hosts that are not known to be upgraded. It is nil without other hosts.
+	pendingHosts func() []string
 	// hostAPI is unset without pools.
 	hostAPI api.Host
 	// servers answer CSI calls.
@@ -207,6 +209,9 @@ func (d *daemon) startController(background context.Context) error {
 		volumes.Publisher().Exclude(s.Identity.IsRemoved)
 	}
 	d.volumes = volumes
+	if err := d.watchUpgrades(background); err != nil {
+		return err
+	}
 	d.announceController()
 	d.identity.Ready = volumes.Ready
 	if err := d.mon.addController(background, d.cfg, volumes, d.runner); err != nil {
@@ -262,6 +267,7 @@ func (d *daemon) startNode(background context.Context) error {
 	d.work.Go(func() error { n.Sweeper().Run(background); return nil })
 	d.work.Go(func() error { n.PathKeeper().Run(background); return nil })
 	d.watchFilesystems(background, n.Staged())
+	d.watchEndedPublications(background, n)
 	if tuner != nil {
 		d.work.Go(func() error { tuner.Run(background, n.Staged(), d.cfg.ReconcileInterval); return nil })
 	}

@@ -71,7 +71,7 @@ func listenDirectory(c config.Config, volumes *controller.Service, tlsFiles *cer
 		return nil, err
 	}
 	d := &hostDirectory{server: server.New(log), tlsFiles: tlsFiles, volumes: volumes, host: host, config: c, log: log, leaving: map[string]int{}}
-	d.server.VisibleZpools = d.visibleZpools
+	d.server.VisibleZpools, d.server.HasEnded = d.visibleZpools, volumes.Publisher().HasEnded
 	if d.late, err = newLateAddresses(c, check.InterfaceAddresses); err != nil {
 		return nil, err
 	}

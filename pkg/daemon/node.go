@@ -13,6 +13,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/hostroot"
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -42,6 +43,7 @@ func newNode(c config.Config, k keys, runner *run.Runner, tuner *tune.Tuner, log
 		NodeID:        id,
 		NodeKey:       k.node,
 		KeySource:     k.source(),
+		Secrets:       chap.Store{Dir: filepath.Join(c.RunDir, "node-chap-"+c.DriverName)},
 		StateDir:      filepath.Join(c.StateDir, "node"),
 		Attachers:     attachers,
 		Local:         local.Attacher{Node: id.Name, Fence: assemble.Fence(c, runner, log)},

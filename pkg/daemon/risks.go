@@ -48,6 +48,12 @@ func (d *daemon) watchRisks(background context.Context, zfs risk.ZFS) error {
 		}
 		return finder.Find(ctx, pools[i])
 	})
-	d.mon.sources.Risks = func() []status.Risk { return slices.Concat(byPool()...) }
+	d.mon.sources.Risks = func() []status.Risk {
+		risks := slices.Concat(byPool()...)
+		if d.pendingHosts != nil {
+			risks = append(risks, risk.OfOlderHosts(d.pendingHosts(), d.volumes.Reconciler().Last().Pools)...)
+		}
+		return risks
+	}
 	return nil
 }

@@ -110,6 +110,8 @@ type Answer struct {
 	Fitness *Fitness `json:"fitness,omitempty"`
 	// VisibleZpools is the result of that function on the host. Older hosts omit it.
 	VisibleZpools []string `json:"visibleZpools,omitempty"`
+	// KnowsPublicationIDs is true if the host exports each publication under its own ID. Version 0.6.0 omits it.
+	KnowsPublicationIDs bool `json:"knowsPublicationIDs,omitempty"`
 	// Err is the reason why the server does not answer, or nil.
 	Err error `json:"-"`
 }

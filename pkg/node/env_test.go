@@ -157,7 +157,7 @@ func (e *env) disk(name string, c volume.Capability) *vol {
 		e: e, id: "tank/" + name, key: iqn, lun: l, cap: c, staging: e.path("staging/" + name),
 		context: volume.PublishContext{
 			Protocol: volume.ISCSI, IQN: iqn, Portals: []string{"192.0.2.10:3260"}, LUN: 1, Serial: uuid,
-			Initiator: naming(e.t).Initiator(nodeName), CHAP: volume.CHAPDerived,
+			Initiator: naming(e.t).Initiator(nodeName, 0), CHAP: volume.CHAPDerived,
 		}.Map(),
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/datapath/attach"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 )
@@ -59,8 +58,8 @@ func (s *Service) checkGeneration(ctx context.Context, r *stagerecord.Stage) err
 func (v Staged) SeverOutdated(ctx context.Context, isSelected func(pool string) bool) error {
 	stages, err := v.Stages()
 	for _, r := range stages {
-		if a, ok := v.s.attacherOf(r).(attach.Severer); ok && isSelected(r.Pool()) && v.s.isOutdated(r) {
-			err = errors.Join(err, directory.PoolError(r.Pool(), a.Sever(ctx, r.Target)))
+		if isSelected(r.Pool()) && v.s.isOutdated(r) {
+			err = errors.Join(err, directory.PoolError(r.Pool(), v.Sever(ctx, r)))
 		}
 	}
 	return err

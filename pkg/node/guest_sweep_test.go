@@ -70,7 +70,7 @@ func (g *guest) foreignSession() (iqn string) {
 		ID: "tank/other", UUID: uuid, Source: "/dev/zvol/" + zvol, SizeBytes: guestSize, Portals: []netip.AddrPort{portal},
 		Grants: []exports.Grant{{Node: nodeName}},
 	}))
-	t := attach.Target{IQN: other.Target(uuid), Portals: []string{portal.String()}, LUN: volume.LUN, Serial: uuid, Initiator: other.Initiator(nodeName)}
+	t := attach.Target{IQN: other.Target(uuid), Portals: []string{portal.String()}, LUN: volume.LUN, Serial: uuid, Initiator: other.Initiator(nodeName, 0)}
 	g.t.Cleanup(func() {
 		if err := g.initiator.Detach(context.Background(), t); err != nil {
 			g.t.Error(err)

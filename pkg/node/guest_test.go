@@ -117,7 +117,7 @@ func (g *guest) disk(c volume.Capability, origin string) *guestVolume {
 	realhost.Device(g.t, v.dataset)
 	v.context = volume.PublishContext{
 		Protocol: volume.ISCSI, IQN: naming(g.t).Target(uuid), Portals: []string{"127.0.0.1:3260"}, LUN: volume.LUN,
-		Serial: uuid, Initiator: naming(g.t).Initiator(nodeName), CHAP: volume.CHAPDerived,
+		Serial: uuid, Initiator: naming(g.t).Initiator(nodeName, 0), CHAP: volume.CHAPDerived,
 	}
 	v.open = func(grants ...exports.Grant) {
 		g.t.Helper()

@@ -85,7 +85,7 @@ func (s *Service) VolumeHealth(ctx context.Context, r HealthRequest) ([]volume.C
 			list.add(volume.Inaccessible, "NotMounted", "the volume is not mounted at its staging path %s: unpublish it and stage it again", st.StagingPath)
 		}
 	}
-	if err := s.publicationHealth(ctx, &list, &r); err != nil {
+	if err := s.publicationHealth(ctx, &list, &r, staged); err != nil {
 		return nil, err
 	}
 	at := slices.IndexFunc(table, func(i mount.Info) bool {
@@ -140,8 +140,8 @@ func (s *Service) targetHealth(ctx context.Context, list *conditions, r *stagere
 }
 
 // publicationHealth adds a condition if the volume was published at r.PublishPath but is no
-// longer mounted there.
-func (s *Service) publicationHealth(ctx context.Context, list *conditions, r *HealthRequest) error {
+// longer mounted there, or if that mount has lost its access.
+func (s *Service) publicationHealth(ctx context.Context, list *conditions, r *HealthRequest, staged []*stagerecord.Stage) error {
 	if r.PublishPath == "" {
 		return nil
 	}
@@ -152,6 +152,9 @@ func (s *Service) publicationHealth(ctx context.Context, list *conditions, r *He
 	mounts, err := s.mounter.At(ctx, r.PublishPath)
 	if err != nil {
 		return err
+	}
+	if !slices.ContainsFunc(staged, func(st *stagerecord.Stage) bool { return !hasEnded(p, st) }) {
+		list.add(volume.Inaccessible, "NotPublished", "the mount at %s has lost its access, because the volume was detached from this node: delete its pod", r.PublishPath)
 	}
 	at := slices.IndexFunc(mounts, func(i mount.Info) bool { return s.isPublicationMount(i, p) })
 	if at < 0 || strings.HasSuffix(mounts[at].Root, deletedSuffix) {

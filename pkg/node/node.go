@@ -88,6 +88,8 @@ type Config struct {
 	// KeySource, if not nil, is called instead of reading NodeKey. It is for nodes whose key can
 	// arrive or change after startup.
 	KeySource func() (chap.Key, error)
+	// Secrets keeps the credentials that Stage has received, for as long as the volume is staged. It may be nil.
+	Secrets SecretStore
 	// StateDir is a persistent host directory for the records. New creates it if necessary.
 	StateDir string
 	// Attachers are keyed by protocol. A disk protocol needs an attach.DiskAttacher.
@@ -123,6 +125,7 @@ type Service struct {
 	id        volume.NodeID
 	nodeKey   chap.Key
 	keySource func() (chap.Key, error)
+	secrets   SecretStore
 
 	attachers   map[string]attach.Attacher
 	local       LocalAttacher
@@ -195,7 +198,7 @@ func New(cfg Config) (*Service, error) {
 	}
 	stopping, stop := context.WithCancel(context.Background())
 	s := &Service{
-		id: cfg.NodeID, nodeKey: cfg.NodeKey, keySource: cfg.KeySource,
+		id: cfg.NodeID, nodeKey: cfg.NodeKey, keySource: cfg.KeySource, secrets: cfg.Secrets,
 		attachers: cfg.Attachers, local: cfg.Local, mounter: cfg.Mounter, filesystems: cfg.Filesystems, host: cfg.Host, disk: hostDisk{},
 		nfsOptions: cfg.NFSOptions, tune: cfg.Tune, directory: cfg.Directory, generations: cfg.Generations, forwarder: cfg.NFSForwarder,
 		records: rs, operations: cfg.Operations, log: cfg.Log,
@@ -230,6 +233,9 @@ func (s *Service) Drain(ctx context.Context) error {
 
 // ID returns the node ID in the form that the controller parses.
 func (s *Service) ID() string { return s.id.String() }
+
+// Name returns the name in the node ID.
+func (s *Service) Name() string { return s.id.Name }
 
 // Readiness returns the check of package ready for this node.
 func (s *Service) Readiness(isStorageHost func() (bool, error)) *ready.Checker {

@@ -18,6 +18,9 @@ import (
 // It first verifies that the volume is still mounted or attached. Binding an unmounted
 // staging directory would let the workload write to the node's own disk.
 //
+// If the volume was staged under an earlier publication, Publish stages it again. The kubelet omits
+// that call while it believes that the volume is still mounted.
+//
 // A read-only bind mount of a device node does not prevent writes, so Publish sets the
 // device itself read-only. A block volume therefore cannot be published read-only and
 // writable at the same time.
@@ -27,6 +30,9 @@ import (
 // another publication on this node conflicts with the request.
 func (s *Service) Publish(ctx context.Context, req PublishRequest) error {
 	if err := req.check(); err != nil {
+		return err
+	}
+	if err := s.renewStage(ctx, &req); err != nil {
 		return err
 	}
 	return s.locked("NodePublishVolume", req.VolumeID, req.TargetPath, s.volumeServer(req.VolumeID)).Do(ctx, func(ctx context.Context) error {
@@ -55,6 +61,9 @@ func (s *Service) publish(ctx context.Context, req *PublishRequest) error {
 	wantsLocal := req.PublishContext[volume.KeyDataset] != ""
 	if len(req.PublishContext) > 0 && wantsLocal != staged.Target.IsLocal() {
 		return otherWayError(staged)
+	}
+	if len(req.PublishContext) > 0 && !wantsLocal && publicationIn(req.PublishContext) != staged.Target.Publication {
+		return outdatedContextError(staged)
 	}
 	return s.whileGranted(ctx, staged, func() error { return s.publishStaged(ctx, req, staged, known) })
 }
@@ -129,7 +138,7 @@ func (s *Service) newPublication(ctx context.Context, req *PublishRequest, stage
 			VolumeID: req.VolumeID, TargetPath: req.TargetPath,
 			Type: req.Capability.Type.String(), Mode: req.Capability.Mode,
 			ReadOnly: req.ReadOnly || req.Capability.Mode.ReaderOnly(),
-			Boot:     s.boot,
+			Boot:     s.boot, Publication: staged.Target.Publication,
 		},
 	}
 	if err := s.checkGeneration(ctx, staged); err != nil {

@@ -104,6 +104,9 @@ func (s *Service) checkOtherPublications(ctx context.Context, pub *publication) 
 		return err
 	}
 	for _, o := range others {
+		if hasEnded(o, pub.staged) {
+			continue
+		}
 		strictest := pub.Mode
 		if !o.Mode.MultiTarget() {
 			strictest = o.Mode

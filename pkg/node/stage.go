@@ -20,7 +20,7 @@ import (
 // never removes it.
 //
 // Stage is idempotent. After a failure it rolls back its changes, but keeps the volume
-// attached if another staging path uses it.
+// attached if another staging path uses it. It replaces the mount and the attachment of an earlier publication.
 //
 // It returns fault.Exists if the path holds another volume, or this volume with different
 // arguments. It returns fault.Precondition if the disk has unexpected content or the node is
@@ -30,14 +30,25 @@ func (s *Service) Stage(ctx context.Context, rec StageRequest) error {
 	if err != nil {
 		return err
 	}
-	locked := s.locked("NodeStageVolume", rec.VolumeID, rec.StagingPath, serverOf(stage.Target), sweep.LockKeys(stage.Target)...)
+	if err := s.severEnded(ctx, stage); err != nil {
+		return err
+	}
+	return s.lockAndStage(ctx, stage)
+}
+
+func (s *Service) lockAndStage(ctx context.Context, stage *stageOp) error {
+	locked := s.locked("NodeStageVolume", stage.VolumeID, stage.StagingPath, serverOf(stage.Target), sweep.LockKeys(stage.Target)...)
 	return locked.Do(ctx, func(ctx context.Context) error {
 		defer s.pathKeeper.Notify(&stage.Stage)
 		if s.beforeStage != nil && !stage.Target.IsLocal() {
 			s.beforeStage(ctx, stage.Target)
 		}
 		err := s.whileGranted(ctx, &stage.Stage, func() error { return s.stage(ctx, stage) })
-		return pendingIfRecorded(err, s.records.ReadStage, rec.VolumeID, rec.StagingPath)
+		if err == nil && stage.IsRenewing {
+			stage.IsRenewing = false
+			err = s.records.SaveStage(&stage.Stage)
+		}
+		return pendingIfRecorded(err, s.records.ReadStage, stage.VolumeID, stage.StagingPath)
 	})
 }
 
@@ -57,7 +68,13 @@ func (s *Service) stage(ctx context.Context, stage *stageOp) error {
 	if err != nil {
 		return err
 	}
+	if found, err = s.replaceEnded(ctx, stage, found); err != nil {
+		return err
+	}
 	if err := s.checkGeneration(ctx, found); err != nil {
+		return err
+	}
+	if err := s.keepSecrets(stage); err != nil {
 		return err
 	}
 	state, err := s.observePath(ctx, stage, found)
@@ -245,10 +262,10 @@ func (s *Service) undoStage(ctx context.Context, stage *stageOp) error {
 		}
 	}
 	keep := stage.State == stagerecord.StateFormatting && !stage.formatted && !s.isDeviceBlank(ctx, stage)
-	if err := s.detachUnused(ctx, &stage.Stage); err != nil || keep {
+	if err := s.detachUnused(ctx, &stage.Stage); err != nil || keep || stage.IsRenewing {
 		return err
 	}
-	return s.records.RemoveStage(&stage.Stage)
+	return s.removeStage(&stage.Stage)
 }
 
 // isDeviceBlank reports whether the device is still blank after a failed mkfs.

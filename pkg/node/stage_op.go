@@ -87,6 +87,7 @@ func (s *Service) parseStageArgs(volumeID, path string, capability volume.Capabi
 	if stage.Target, stage.chap, err = a.Parse(publishContext); err != nil {
 		return nil, c, err
 	}
+	stage.Target.Publication = c.Publication
 	if stage.Target.IsLocal() { // it gets this machine's copy, even if the node knows of a later one
 		stage.Target.VolumeID, stage.Generation = volumeID, c.Generation
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
 	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/node/sweep"
@@ -13,7 +14,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// Staged gives background work access to the staged volumes. It implements inspect.Node, paths.Node, trim.Node and tune.Node.
+// Staged gives background work access to the staged volumes. It implements ended.Node, inspect.Node, paths.Node, trim.Node and tune.Node.
 type Staged struct{ s *Service }
 
 // Staged returns the view of the staged volumes.
@@ -21,6 +22,31 @@ func (s *Service) Staged() Staged { return Staged{s} }
 
 // Stages returns the stage records of all volumes.
 func (v Staged) Stages() ([]*stagerecord.Stage, error) { return v.s.records.ListStages("") }
+
+// LostDisks returns the stage records of the disks that have sessions, but no working one.
+func (v Staged) LostDisks(ctx context.Context) (lost []*stagerecord.Stage, _ error) {
+	stages, err := v.Stages()
+	if err != nil {
+		return nil, err
+	}
+	attachments := map[string][]attach.Attachment{} // by protocol
+	for _, stage := range stages {
+		a, isDisk := v.s.attacherOf(stage).(attach.DiskAttacher)
+		if !isDisk || stage.Target.IsLocal() {
+			continue
+		}
+		if _, isListed := attachments[stage.Protocol]; !isListed {
+			if attachments[stage.Protocol], err = a.Attachments(ctx); err != nil {
+				return nil, err
+			}
+		}
+		isLost := func(at attach.Attachment) bool { return at.Lost > 0 && at.Target.Key() == stage.Target.Key() }
+		if slices.ContainsFunc(attachments[stage.Protocol], isLost) {
+			lost = append(lost, stage)
+		}
+	}
+	return lost, nil
+}
 
 // LockStagingPath returns a Runner that locks only the staging path. A call that needs the path
 // waits briefly instead of failing.

@@ -177,8 +177,8 @@ func TestSweepTouchesNothingForeign(t *testing.T) {
 		"iqn.2027-01.io.github.tarn-csi:main:" + uuid,
 	} {
 		e.NextMinor += 16
-		e.Sessions[iqn] = &fakenode.Device{Number: fakenode.Number{Major: 8, Minor: e.NextMinor}, LUN: &fakenode.LUN{Index: 1}, Initiator: naming(t).Initiator(nodeName)}
-		e.NodeRecords[iqn] = naming(t).Initiator(nodeName)
+		e.Sessions[iqn] = &fakenode.Device{Number: fakenode.Number{Major: 8, Minor: e.NextMinor}, LUN: &fakenode.LUN{Index: 1}, Initiator: naming(t).Initiator(nodeName, 0)}
+		e.NodeRecords[iqn] = naming(t).Initiator(nodeName, 0)
 	}
 	e.sweep()
 	if len(e.Effects) > 0 || e.log.Len() > 0 {
@@ -187,8 +187,8 @@ func TestSweepTouchesNothingForeign(t *testing.T) {
 	// Another node of this instance on the same kernel.
 	iqn := naming(t).Target(uuid)
 	e.NextMinor += 16
-	e.Sessions[iqn] = &fakenode.Device{Number: fakenode.Number{Major: 8, Minor: e.NextMinor}, LUN: &fakenode.LUN{Index: 1}, Initiator: naming(t).Initiator("worker-2")}
-	e.NodeRecords[iqn] = naming(t).Initiator("worker-2")
+	e.Sessions[iqn] = &fakenode.Device{Number: fakenode.Number{Major: 8, Minor: e.NextMinor}, LUN: &fakenode.LUN{Index: 1}, Initiator: naming(t).Initiator("worker-2", 0)}
+	e.NodeRecords[iqn] = naming(t).Initiator("worker-2", 0)
 	e.sweep()
 	e.sweep()
 	if e.Sessions[iqn] == nil || e.NodeRecords[iqn] == "" || strings.Count(e.log.String(), "cannot remove an orphaned") != 1 {
@@ -284,7 +284,7 @@ func TestRunSweepsAtStartAndOnATimer(t *testing.T) {
 	gone := func() bool { e.Mu.Lock(); defer e.Mu.Unlock(); return len(e.Sessions)+len(e.NodeRecords) == 0 }
 	poll.Until(t, "the end of an orphan", gone)
 	e.Mu.Lock()
-	e.NodeRecords[naming(t).Target(strings.Repeat("b", 32))] = naming(t).Initiator(nodeName)
+	e.NodeRecords[naming(t).Target(strings.Repeat("b", 32))] = naming(t).Initiator(nodeName, 0)
 	e.Mu.Unlock()
 	poll.Until(t, "the end of an orphan", gone)
 	cancel()

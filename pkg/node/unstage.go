@@ -76,10 +76,8 @@ func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) err
 			return err
 		}
 	}
-	for _, i := range mounts {
-		if !s.isVolumeMount(i, rec) && !fence.IsPlaceholder(i) {
-			return foreignMountError(i, "which is not volume "+volumeID)
-		}
+	if err := s.checkStagedMounts(rec, mounts); err != nil {
+		return err
 	}
 	other, err := s.findOtherStagingPath(ctx, rec)
 	if err != nil {
@@ -101,7 +99,17 @@ func (s *Service) unstage(ctx context.Context, volumeID, stagingPath string) err
 			return err
 		}
 	}
-	return s.records.RemoveStage(rec)
+	return s.removeStage(rec)
+}
+
+// checkStagedMounts returns an error unless all mounts at a staging path belong to the volume.
+func (s *Service) checkStagedMounts(rec *stagerecord.Stage, mounts []mount.Info) error {
+	for _, i := range mounts {
+		if !s.isVolumeMount(i, rec) && !fence.IsPlaceholder(i) {
+			return foreignMountError(i, "which is not volume "+rec.VolumeID)
+		}
+	}
+	return nil
 }
 
 // checkUnused returns an error if the volume is mounted anywhere but at its staging path.

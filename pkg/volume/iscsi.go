@@ -66,8 +66,16 @@ func (n IQNScheme) UUID(iqn string) (string, bool) {
 	return rest, true
 }
 
-// Initiator returns the IQN with which a node logs in.
-func (n IQNScheme) Initiator(node string) string { return n.base + ":node:" + node }
+// Initiator returns the IQN with which a node logs in during one publication.
+func (n IQNScheme) Initiator(node string, id PublicationID) string {
+	return appendPublication(n.base+":node:", node, id, MaxIQN)
+}
+
+// PublicationOf is the reverse of Initiator. It returns false for the name of another node, instance or program.
+func (n IQNScheme) PublicationOf(initiator, node string) (PublicationID, bool) {
+	_, id, ok := cutPublication(strings.TrimPrefix(initiator, n.base+":node:"))
+	return id, ok && n.Initiator(node, id) == initiator
+}
 
 // BaseIQN returns the common prefix of the driver instance's IQNs. The instance also uses
 // this prefix to mark files and iSCSI backstores as its own.

@@ -28,7 +28,7 @@ func TestIQNsAreLowerCaseHoweverTheyAreConfigured(t *testing.T) {
 	if got, want := n.Target(someUUID), "iqn.2003-01.org.example:k8s:main:"+someUUID; got != want {
 		t.Errorf("target is %s, want %s", got, want)
 	}
-	if got, want := n.Initiator("worker-1"), "iqn.2003-01.org.example:k8s:main:node:worker-1"; got != want {
+	if got, want := n.Initiator("worker-1", 0), "iqn.2003-01.org.example:k8s:main:node:worker-1"; got != want {
 		t.Errorf("initiator is %s, want %s", got, want)
 	}
 	if n != naming(t, "iqn.2003-01.org.example:k8s", "main") {
@@ -49,8 +49,8 @@ func TestC04EveryIQNFitsOrIsRefusedAtStart(t *testing.T) {
 			}
 			continue
 		}
-		if len(n.Target(someUUID)) > MaxIQN || len(n.Initiator(node)) > MaxIQN {
-			t.Errorf("an instance of %d bytes makes names of %d and %d", size, len(n.Target(someUUID)), len(n.Initiator(node)))
+		if len(n.Target(someUUID)) > MaxIQN || len(n.Initiator(node, 0)) > MaxIQN {
+			t.Errorf("an instance of %d bytes makes names of %d and %d", size, len(n.Target(someUUID)), len(n.Initiator(node, 0)))
 		}
 	}
 }
@@ -92,7 +92,7 @@ func TestInstancesNeverTakeEachOthersTargets(t *testing.T) {
 
 func TestForeignIQNsHaveNoUUID(t *testing.T) {
 	n := naming(t, prefix, "main")
-	for _, s := range []string{"", prefix, n.BaseIQN(), n.BaseIQN() + ":", n.BaseIQN() + ":" + someUUID[1:], n.Initiator("worker-1"),
+	for _, s := range []string{"", prefix, n.BaseIQN(), n.BaseIQN() + ":", n.BaseIQN() + ":" + someUUID[1:], n.Initiator("worker-1", 0),
 		strings.ToUpper(n.Target(someUUID)), n.Target(someUUID) + "\n", n.Target(someUUID) + ":x", n.Target("../" + someUUID[3:])} {
 		if got, ok := n.UUID(s); ok || got != "" {
 			t.Errorf("%q has uuid %q", s, got)

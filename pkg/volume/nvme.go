@@ -32,29 +32,34 @@ func (n NQNScheme) Base() string { return n.base }
 // Volume returns the common prefix of a volume's subsystems.
 func (n NQNScheme) Volume(uuid string) string { return n.base + ":" + uuid }
 
-// Subsystem returns the name under which one node reaches a volume.
-func (n NQNScheme) Subsystem(uuid, node string) string { return n.Volume(uuid) + ":" + node }
-
-// Host returns the name with which a node connects to its Subsystem.
-func (n NQNScheme) Host(uuid, node string) string { return n.Subsystem(uuid, node) + hostSuffix }
-
-// ParseSubsystem is the reverse of Subsystem. It returns false for a name of another instance or program.
-func (n NQNScheme) ParseSubsystem(nqn string) (uuid, node string, ok bool) {
-	rest, isOurs := strings.CutPrefix(nqn, n.base+":")
-	uuid, node, _ = strings.Cut(rest, ":")
-	if !isOurs || !validNQN(nqn) || !ValidUUID(uuid) || node == "" || strings.Contains(node, ":") {
-		return "", "", false
-	}
-	return uuid, node, true
+// Subsystem identifies the NVMe subsystem through which one node reaches a volume during one publication.
+type Subsystem struct {
+	NQN, UUID string
+	// Node is the node's name, which is shortened if the NQN would otherwise be too long.
+	Node        string
+	Publication PublicationID
 }
 
-// ParseHost is the reverse of Host.
-func (n NQNScheme) ParseHost(nqn string) (uuid, node string, ok bool) {
-	subsystem, isHost := strings.CutSuffix(nqn, hostSuffix)
-	if !isHost {
-		return "", "", false
+// Host returns the name with which the node connects.
+func (s Subsystem) Host() string { return s.NQN + hostSuffix }
+
+// Subsystem returns the subsystem of a publication.
+func (n NQNScheme) Subsystem(uuid, node string, id PublicationID) Subsystem {
+	prefix := n.Volume(uuid) + ":"
+	nqn := appendPublication(prefix, node, id, maxNQN-len(hostSuffix))
+	node, _, _ = strings.Cut(nqn[len(prefix):], ":")
+	return Subsystem{NQN: nqn, UUID: uuid, Node: node, Publication: id}
+}
+
+// ParseSubsystem is the reverse of Subsystem. It returns false for a name of another instance or program.
+func (n NQNScheme) ParseSubsystem(nqn string) (Subsystem, bool) {
+	rest, isOurs := strings.CutPrefix(nqn, n.base+":")
+	uuid, rest, _ := strings.Cut(rest, ":")
+	node, id, hasNode := cutPublication(rest)
+	if !isOurs || !validNQN(nqn) || !ValidUUID(uuid) || !hasNode {
+		return Subsystem{}, false
 	}
-	return n.ParseSubsystem(subsystem)
+	return Subsystem{NQN: nqn, UUID: uuid, Node: node, Publication: id}, true
 }
 
 // validNQN reports whether s has the form of the names that NQNScheme derives. Such a name is safe in a

@@ -12,9 +12,10 @@ const nvmeUUID = "0123456789abcdef0123456789abcdef"
 
 var nvmeNames = NQNScheme{"nqn.2026-01.example:tarn"}
 
-func nvmeContext(n NQNScheme, uuid, node string) PublishContext {
+func nvmeContext(n NQNScheme, uuid, node string, id PublicationID) PublishContext {
+	s := n.Subsystem(uuid, node, id)
 	return PublishContext{
-		Protocol: NVMe, NQN: n.Subsystem(uuid, node), Initiator: n.Host(uuid, node), Serial: uuid,
+		Protocol: NVMe, NQN: s.NQN, Initiator: s.Host(), Serial: uuid, Publication: id,
 		Portals: []string{"192.0.2.1:4420", "[2001:db8::1]:4420"}, CHAP: CHAPDerived, Multipath: true,
 	}
 }
@@ -31,13 +32,15 @@ func TestNVMeNamesSurviveThePublishContext(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	for length := 1; length <= MaxNodeName; length++ {
 		uuid, node := fmt.Sprintf("%016x%016x", random.Uint64(), random.Uint64()), strings.Repeat("n", length)
-		want := nvmeContext(n, uuid, node)
-		got, err := ParsePublishContext(want.Map())
-		if err != nil || !reflect.DeepEqual(got, want) {
-			t.Fatalf("got %+v, want %+v: %v", got, want, err)
-		}
-		if u, name, ok := n.ParseHost(got.Initiator); !ok || u != uuid || name != node {
-			t.Errorf("%s gives %q and %q", got.Initiator, u, name)
+		for _, id := range []PublicationID{0, 1 + PublicationID(random.Uint64N(maxPublicationID)), maxPublicationID} {
+			want := nvmeContext(n, uuid, node, id)
+			got, err := ParsePublishContext(want.Map())
+			if err != nil || !reflect.DeepEqual(got, want) {
+				t.Fatalf("got %+v, want %+v: %v", got, want, err)
+			}
+			if s, ok := n.ParseSubsystem(got.NQN); !ok || s != n.Subsystem(uuid, node, id) || s.Publication != id {
+				t.Errorf("%s gives %+v", got.NQN, s)
+			}
 		}
 	}
 }
@@ -45,7 +48,7 @@ func TestNVMeNamesSurviveThePublishContext(t *testing.T) {
 func TestNVMeNamesCannotCarryOptions(t *testing.T) {
 	for _, key := range []string{KeyNQN, KeyInitiator} {
 		for _, suffix := range []string{",traddr=192.0.2.9", "\n", "/.."} {
-			m := nvmeContext(nvmeNames, nvmeUUID, "a").Map()
+			m := nvmeContext(nvmeNames, nvmeUUID, "a", 0).Map()
 			m[key] += suffix
 			if _, err := ParsePublishContext(m); err == nil {
 				t.Errorf("%s is accepted with %q", key, suffix)
@@ -55,12 +58,12 @@ func TestNVMeNamesCannotCarryOptions(t *testing.T) {
 }
 
 func FuzzParseSubsystem(f *testing.F) {
-	for _, nqn := range []string{nvmeNames.Subsystem(nvmeUUID, "a"), nvmeNames.Host(nvmeUUID, "a"), nvmeNames.Base() + "2:" + nvmeUUID + ":a"} {
+	for _, nqn := range []string{nvmeNames.Subsystem(nvmeUUID, "a", 0).NQN, nvmeNames.Subsystem(nvmeUUID, "a", 7).NQN, nvmeNames.Subsystem(nvmeUUID, "a", 0).Host(), nvmeNames.Base() + "2:" + nvmeUUID + ":a"} {
 		f.Add(nqn)
 	}
 	f.Fuzz(func(t *testing.T, nqn string) {
-		if uuid, node, ok := nvmeNames.ParseSubsystem(nqn); ok && (nvmeNames.Subsystem(uuid, node) != nqn || strings.ContainsAny(node, ":/,\n")) {
-			t.Errorf("%q gives %q and %q", nqn, uuid, node)
+		if s, ok := nvmeNames.ParseSubsystem(nqn); ok && (!strings.HasPrefix(nqn, nvmeNames.Subsystem(s.UUID, s.Node, 0).NQN) || strings.ContainsAny(s.Node, ":/,\n")) {
+			t.Errorf("%q gives %+v", nqn, s)
 		}
 	})
 }

@@ -62,6 +62,8 @@ const (
 	// PropNode is a prefix that is followed by a node name. Each such property records that the
 	// volume is published to that node.
 	PropNode = "tarn:node."
+	// PropLastPublication stores the highest PublicationID that the volume has had.
+	PropLastPublication = "tarn:last-publication"
 	// PropOwner names the claim or pod for which the volume was created.
 	PropOwner = "tarn:owner"
 	// PropClaimed is optional. It stores requested sizes as JSON, because a volume can be larger

@@ -27,6 +27,8 @@ const (
 	KeyNQN        = "nqn"
 	KeyMultipath  = "multipath"
 	KeyDataset    = "dataset"
+
+	KeyPublication = "publication"
 )
 
 // maxPortals is the maximum number of portals in a publish context. It limits the time
@@ -44,6 +46,8 @@ type PublishContext struct {
 	Mode AccessMode
 	// Generation counts the promotions of the pool before the publication. Older controllers leave it zero.
 	Generation uint64
+	// Publication identifies this publication among those of the volume.
+	Publication PublicationID
 	// Format controls whether the node may create a filesystem on a disk.
 	Format Format
 	// Zeroed is true if this is the first publication of a new disk, which contained only zeros at that time.
@@ -86,6 +90,9 @@ func (c PublishContext) Map() map[string]string {
 	}
 	if c.Generation > 0 {
 		m[KeyGeneration] = strconv.FormatUint(c.Generation, 10)
+	}
+	if c.Publication > 0 {
+		m[KeyPublication] = c.Publication.String()
 	}
 	if c.Mode.Known() {
 		m[KeyMode] = c.Mode.String()
@@ -145,6 +152,10 @@ func ParsePublishContext(m map[string]string) (PublishContext, error) {
 		var err error
 		c.Generation, err = strconv.ParseUint(s, 10, 64)
 		p.check(KeyGeneration, s, err == nil)
+	}
+	if s, ok := m[KeyPublication]; ok {
+		c.Publication, ok = ParsePublicationID(s)
+		p.check(KeyPublication, s, ok)
 	}
 	if s, ok := m[KeyMode]; ok {
 		c.Mode, ok = ParseAccessMode(s)

@@ -61,11 +61,11 @@ func TestC22APasswordThatCannotBeWrittenLeavesTheTargetClosed(t *testing.T) {
 		if open := w.enabled(iqn); open {
 			t.Error("the target is open after its password could not be written")
 		}
-		if s := w.Storage.Configfs.Login(iqn, w.Storage.Naming.Initiator("worker-2"), "", ""); s != nil {
+		if s := w.Storage.Configfs.Login(iqn, w.Storage.Naming.Initiator("worker-2", 0), "", ""); s != nil {
 			t.Error("a login without a password is let in")
 		}
 		must[*csi.ControllerPublishVolumeResponse](t, "publish again")(p.ControllerPublishVolume(ctx, r))
-		if s := w.Storage.Configfs.Login(iqn, w.Storage.Naming.Initiator("worker-2"), sentinelUser, sentinelPassword); s == nil {
+		if s := w.Storage.Configfs.Login(iqn, w.Storage.Naming.Initiator("worker-2", 0), sentinelUser, sentinelPassword); s == nil {
 			t.Error("the pair does not log in, so no password was ever written")
 		}
 		w.unpublish(t, p, id)

@@ -50,7 +50,7 @@ var layers = [][]string{
 	{"pkg/fleet/router/hosts", "pkg/fleet/router/placement"},
 
 	// The connection between machines.
-	{"pkg/fleet/link"},
+	{"pkg/fleet/link", "pkg/fleet/upgraded"},
 
 	// The settings that endanger data.
 	{"pkg/diagnose/risk"},
@@ -79,7 +79,7 @@ var layers = [][]string{
 	{"pkg/protect/replica/fit", "pkg/protect/replica/peer", "pkg/protect/replica/receive", "pkg/protect/replica/send", "pkg/protect/replica/shed"},
 	{"pkg/protect/replica/manifest"},
 	{"pkg/controller", "pkg/node/follow", "pkg/node"},
-	{"pkg/node/inspect", "pkg/node/isolate", "pkg/node/paths", "pkg/node/ready", "pkg/node/reconnect", "pkg/node/subscribe", "pkg/node/sweep", "pkg/node/trim", "pkg/node/tune"},
+	{"pkg/node/ended", "pkg/node/inspect", "pkg/node/isolate", "pkg/node/paths", "pkg/node/ready", "pkg/node/reconnect", "pkg/node/subscribe", "pkg/node/sweep", "pkg/node/trim", "pkg/node/tune"},
 	{"pkg/node/stagerecord"},
 
 	// The parts of the controller.

@@ -124,7 +124,7 @@ func (h *host) removeDir(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	err = iscsi.New(h.runner, iscsi.Config{}).RemoveInterface(ctx, naming.Initiator(h.cfg.NodeName))
+	err = iscsi.New(h.runner, iscsi.Config{}).RemoveInterface(ctx, naming.Initiator(h.cfg.NodeName, 0))
 	return "no pool, export, target, session, record or mount", errors.Join(err, instance.Remove(), os.RemoveAll(h.cfg.GrantDir()), os.RemoveAll(h.dir))
 }
 

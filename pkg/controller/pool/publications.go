@@ -30,6 +30,8 @@ type publishedVolume struct {
 	filesystem bool
 	addresses  []netip.Addr
 	nodes      []volume.NodeID
+	// ids has the publication of each node, by the node's name.
+	ids map[string]volume.PublicationID
 }
 
 // BeginListing must be called before the pools are listed. The listing can miss a volume that is
@@ -153,10 +155,19 @@ func (p *Publications) Has(uuid string) bool {
 	return len(p.byUUID[uuid].addresses) > 0
 }
 
+// Continues reports whether an access belongs to a current publication.
+func (p *Publications) Continues(a volume.Access) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	id, isPublished := p.byUUID[a.Serial].ids[a.Node]
+	return isPublished && id == a.Publication
+}
+
 // Update stores the publications of a volume.
 func (p *Publications) Update(r *record.Volume) {
-	u := publishedVolume{volume: r.ID, uuid: r.UUID, filesystem: r.Params.Kind() == volume.Filesystem}
-	for _, pub := range r.Publications {
+	u := publishedVolume{volume: r.ID, uuid: r.UUID, filesystem: r.Params.Kind() == volume.Filesystem, ids: map[string]volume.PublicationID{}}
+	for name, pub := range r.Publications {
+		u.ids[name] = pub.ID
 		if node, err := volume.ParseNodeID(pub.NodeID); err == nil {
 			u.addresses, u.nodes = append(u.addresses, node.Addresses...), append(u.nodes, node)
 		}

@@ -12,7 +12,7 @@ import (
 
 // contactFor returns the exporter's keys of the publish context. The server addresses come from the
 // current configuration. It fails if a setting of the server would keep the node out.
-func contactFor(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Exporter, node volume.NodeID, c volume.Capability) (map[string]string, error) {
+func contactFor(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Exporter, node volume.NodeID, id volume.PublicationID, c volume.Capability) (map[string]string, error) {
 	v := exportOf(p, r)
 	if r.Params.Kind() == volume.Filesystem {
 		if err := pool.CheckSharePath(v.Source); err != nil {
@@ -22,7 +22,7 @@ func contactFor(ctx context.Context, p *pool.Pool, r *record.Volume, e export.Ex
 			return nil, nil // the mountpoint is "none" or "legacy", which EnsureMounted rejects
 		}
 	}
-	return e.Contact(ctx, v, export.Client{Node: node, CHAP: p.CHAP, MountOptions: r.Params.MountOptionsOf(c)})
+	return e.Contact(ctx, v, export.Client{Node: node, Publication: id, CHAP: p.CHAP, MountOptions: r.Params.MountOptionsOf(c)})
 }
 
 // CheckContact returns an error if a setting or the kernel of this host would keep nodes from a published disk.
@@ -31,13 +31,13 @@ func (pb *Publisher) CheckContact(ctx context.Context, p *pool.Pool, r *record.V
 	if e == nil || r.Params.Kind() != volume.Disk || len(r.NetworkNodes()) == 0 {
 		return nil
 	}
-	_, err := contactFor(ctx, p, r, e, volume.NodeID{Name: r.Nodes()[0]}, volume.Capability{})
+	_, err := contactFor(ctx, p, r, e, volume.NodeID{Name: r.Nodes()[0]}, 0, volume.Capability{})
 	return err
 }
 
 // publishContext adds the keys that all protocols share to the result of contactFor.
 func publishContext(p *pool.Pool, r *record.Volume, pub record.Publication, format formatting, contact map[string]string) map[string]string {
-	c := volume.PublishContext{Protocol: r.Params.Protocol, ReadOnly: pub.IsReadOnly(), Mode: pub.Mode, Generation: p.ImportState().Role.Generation}
+	c := volume.PublishContext{Protocol: r.Params.Protocol, ReadOnly: pub.IsReadOnly(), Mode: pub.Mode, Generation: p.ImportState().Role.Generation, Publication: pub.ID}
 	if r.Params.Kind() == volume.Disk {
 		c.Format, c.Zeroed, c.Root, c.Multipath = format.rule, format.isZeroed, r.NewRoot(), p.Multipath
 	}

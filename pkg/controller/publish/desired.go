@@ -67,7 +67,7 @@ func exportOf(p *pool.Pool, r *record.Volume) export.Volume {
 func exportBelow(base string, r *record.Volume) export.Volume {
 	v := export.Volume{ID: r.ID.String(), UUID: r.ExportID, SizeBytes: r.SizeBytes, Source: r.ZvolLink()}
 	if r.DatasetKind() == volume.Filesystem {
-		v.Source, v.FilesystemID = r.Mountpoint(base), r.FilesystemID
+		v.Source = r.Mountpoint(base)
 		v.Squash = export.Squash{Mode: r.Params.Squash, AnonUID: r.Params.AnonUID, AnonGID: r.Params.AnonGID}
 	}
 	return v
@@ -82,5 +82,5 @@ func GrantOf(r *record.Volume, name string) (export.Grant, error) {
 		return export.Grant{}, fault.New(fault.Precondition, "volume %s: property %s%s has the invalid node ID %q: unpublish the volume from that node",
 			r.ID, volume.PropNode, name, volume.Printable(pub.NodeID))
 	}
-	return export.Grant{Node: name, Addresses: node.Addresses, ReadOnly: pub.IsReadOnly()}, nil
+	return export.Grant{Node: name, Publication: pub.ID, FilesystemID: r.FilesystemIDFor(pub), Addresses: node.Addresses, ReadOnly: pub.IsReadOnly()}, nil
 }

@@ -93,6 +93,7 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 	if wanted.Way, err = pb.wayFor(ctx, p, rec, node, req.Capability); err != nil {
 		return nil, err
 	}
+	wanted.Identity = pb.identityFor(rec, node)
 	if err := rec.CheckPublication(node.Name, wanted); err != nil {
 		return nil, err
 	}
@@ -102,7 +103,7 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 	}
 	contact := localaccess.Contact(p, rec)
 	if !wanted.IsLocal() {
-		contact, err = contactFor(ctx, p, rec, exporter, node, req.Capability)
+		contact, err = contactFor(ctx, p, rec, exporter, node, wanted.ID, req.Capability)
 	}
 	if err != nil {
 		return nil, err
@@ -129,15 +130,15 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 	if err != nil {
 		return nil, err
 	}
-	lacksFilesystemID := rec.Params.Kind() == volume.Filesystem && rec.FilesystemID == ""
+	lacksFilesystemID := rec.Params.Kind() == volume.Filesystem && rec.FilesystemIDFor(wanted) == ""
 	if p.ImportState().Role.IsCopied() && lacksFilesystemID && len(rec.Publications) == 0 {
 		rec.FilesystemID = volume.NewUUID() // no node has a file handle yet
 		learned = append(learned, record.FilesystemIDSetting(rec.FilesystemID, rec.UUID))
 	}
-	// An interrupted `zfs set` can have stored the publication without its mark, or without sync=always.
-	mark := rec.LocalWriterSettings(wanted)
+	// An interrupted `zfs set` can have stored the publication without its marks, or without sync=always.
+	marks := append(rec.LocalWriterSettings(wanted), rec.LastPublicationSettings(wanted.ID)...)
 	lacksSync := wanted.WhyNetwork != "" && len(syncSettings(rec, wanted)) > 0
-	if rec.Publications[node.Name] != wanted || len(mark) > 0 || lacksSync {
+	if rec.Publications[node.Name] != wanted || len(marks) > 0 || lacksSync {
 		setting, err := wanted.Setting(node.Name)
 		if err != nil {
 			return nil, err
@@ -150,7 +151,7 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 		if err != nil {
 			return nil, err
 		}
-		if err := pb.storePublication(ctx, rec, setting, slices.Concat(learned, use, choice, mark, syncSettings(rec, wanted))); err != nil {
+		if err := pb.storePublication(ctx, rec, setting, slices.Concat(learned, use, choice, marks, syncSettings(rec, wanted))); err != nil {
 			return nil, pool.WrapError(err, "publish volume %s to %s", rec.ID, node.Name)
 		}
 		rec.Publications[node.Name] = wanted

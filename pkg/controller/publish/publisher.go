@@ -42,9 +42,14 @@ type Publisher struct {
 	gates     sync.Mutex
 	master    masterKey
 	isRemoved func(node string) bool
+	// areHostsUpgraded is the argument of WaitForUpgrade.
+	areHostsUpgraded func() bool
 }
 
 // New returns a Publisher.
 func New(cfg Config, pools *pool.Set, keys *keyring.Keyring) *Publisher {
-	return &Publisher{cfg: cfg, pools: pools, keys: keys, master: masterKey{key: cfg.MasterKey, verdicts: map[string]error{}}, isRemoved: func(string) bool { return false }}
+	return &Publisher{
+		cfg: cfg, pools: pools, keys: keys, master: masterKey{key: cfg.MasterKey, verdicts: map[string]error{}},
+		isRemoved: func(string) bool { return false }, areHostsUpgraded: func() bool { return true },
+	}
 }

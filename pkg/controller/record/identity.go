@@ -17,7 +17,12 @@ func ExportIDOf(d zfs.Dataset) string {
 	if !promoted || !volume.ValidUUID(uuid) {
 		return uuid
 	}
-	sum := sha256.Sum256([]byte(uuid + "/" + generation))
+	return deriveID(uuid, generation)
+}
+
+// deriveID returns a hash in the form of a UUID.
+func deriveID(uuid, variant string) string {
+	sum := sha256.Sum256([]byte(uuid + "/" + variant))
 	return hex.EncodeToString(sum[:16])
 }
 

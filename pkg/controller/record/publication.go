@@ -19,6 +19,7 @@ type Publication struct {
 	// writes; see IsReadOnly.
 	ReadOnly bool `json:"readonly"`
 	Way
+	Identity
 }
 
 // Way records how a node reaches a volume. It is chosen once for each publication, and is zero without local access.

@@ -32,6 +32,8 @@ type Target struct {
 	ReadOnly bool `json:"readOnly,omitempty"`
 	// Initiator is the IQN or NQN that this node uses to log in.
 	Initiator string `json:"initiator,omitempty"`
+	// Publication identifies the publication that admits this node. It is part of Initiator and of NQN.
+	Publication volume.PublicationID `json:"publication,omitempty"`
 	// Pool is set if the volume follows its pool to other hosts. The Attacher reaches such a
 	// volume through a node-local address. Server and Portals are not updated when the pool
 	// moves, so they show where the pool was when the volume was staged.
@@ -46,8 +48,8 @@ type Target struct {
 func (t Target) IsLocal() bool { return t.Dataset != "" }
 
 // Key identifies the attachment of a disk on a node, whatever its addresses. It is the target's
-// IQN, or the serial for other protocols. A filesystem has no attachment, so its key is "".
-func (t Target) Key() string { return cmp.Or(t.IQN, t.Serial) }
+// IQN or NQN, or the serial for other protocols. A filesystem has no attachment, so its key is "".
+func (t Target) Key() string { return cmp.Or(t.IQN, t.NQN, t.Serial) }
 
 // Device is an attached volume.
 type Device struct {

@@ -23,6 +23,7 @@ type Prober interface {
 
 // Severer is an Attacher that can disconnect a disk that is in use.
 type Severer interface {
-	// Sever ends the sessions with a target. All waiting and later I/O fails. Sever is idempotent.
+	// Sever ends the sessions with a target. All waiting and later I/O fails. The sessions of a later publication
+	// continue. Sever is idempotent, and can run beside any other call for the target.
 	Sever(ctx context.Context, t Target) error
 }

@@ -27,9 +27,6 @@ type Volume struct {
 	SizeBytes int64
 	// Portals are the addresses at which the volume is served.
 	Portals []netip.AddrPort
-	// FilesystemID is the ID in the file handles, in the form of a UUID. If it is empty, the server takes
-	// the ID from the filesystem (nfs).
-	FilesystemID string
 	// Squash is the user ID mapping (nfs).
 	Squash Squash
 	// Grants has one entry per node, in any order.
@@ -48,6 +45,11 @@ type Squash struct {
 type Grant struct {
 	// Node is the node's name.
 	Node string
+	// Publication is part of the name with which the node connects. The name of any other publication is refused (disks).
+	Publication volume.PublicationID
+	// FilesystemID is the ID in the node's file handles, in the form of a UUID. Handles with any other ID are stale.
+	// If it is empty, the server takes the ID from the filesystem (nfs).
+	FilesystemID string
 	// Addresses are the node's unicast IP addresses. Only NFS uses them.
 	Addresses []netip.Addr
 	// ReadOnly makes the server refuse every write of this node.
@@ -159,7 +161,8 @@ type SessionLister interface {
 
 // Client describes a node that is about to use a volume.
 type Client struct {
-	Node volume.NodeID
+	Node        volume.NodeID
+	Publication volume.PublicationID
 	// CHAP is the source of the node's credentials.
 	CHAP volume.CHAPMode
 	// MountOptions are the user's mount options, one in each item.

@@ -70,7 +70,11 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener, config *tls.C
 	}
 	server.RegisterService(&grpc.ServiceDesc{
 		ServiceName: wire.StatusService,
-		Methods:     []grpc.MethodDesc{{MethodName: wire.StatusMethod, Handler: s.statusHandler()}, {MethodName: wire.RosterMethod, Handler: s.rosterHandler()}},
+		Methods:     []grpc.MethodDesc{
+			{MethodName: wire.StatusMethod, Handler: s.statusHandler()},
+			{MethodName: wire.RosterMethod, Handler: s.rosterHandler()},
+			{MethodName: wire.EndedMethod, Handler: s.endedHandler()},
+		},
 	}, nil)
 
 	defer server.Stop()
@@ -148,6 +152,7 @@ func (s *Server) statusHandler() grpc.MethodHandler {
 			return nil, status.Error(codes.FailedPrecondition, "the host has not read its pools yet: try again")
 		}
 		answer := s.answer(allPools)
+		answer.KnowsPublicationIDs = true
 		if s.Fitness != nil {
 			answer.Fitness = s.Fitness()
 		}

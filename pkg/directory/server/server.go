@@ -23,6 +23,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/wire"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // Server is the directory of one storage host.
@@ -33,6 +34,8 @@ type Server struct {
 	VisibleZpools func() []string
 	// Roster is likewise optional, and answers wire.RosterMethod.
 	Roster func() any
+	// HasEnded is likewise optional, and answers wire.EndedMethod.
+	HasEnded func(context.Context, volume.Access) (bool, error)
 
 	warnings warnings
 	// epoch is a random prefix of every cache version, so no version repeats after a restart.

@@ -33,7 +33,7 @@ const (
 	maxResponseBytes = 32 << 20
 )
 
-// Options describes the servers and the client. Query uses only Servers and TLS.
+// Options describes the servers and the client. Query uses only Servers and TLS, and Ended also Log.
 type Options struct {
 	// Servers lists the directories as host:port.
 	Servers []string

@@ -31,6 +31,10 @@ const (
 	// RosterMethod has the same types, and returns the signed records about machines.
 	RosterMethod = "Roster"
 
+	// EndedMethod takes a BytesValue with a list of volume.Access as JSON, and returns those that have ended in the same form.
+	EndedMethod = "Ended"
+	// MaxAccesses limits the list in one call of EndedMethod.
+	MaxAccesses = 200
 	// Wildcard is the name that subscribes to all resources of a type.
 	Wildcard = "*"
 

@@ -38,6 +38,10 @@ type Stage struct {
 	MarksFormatted bool `json:"marksFormatted,omitempty"`
 	// Generation is the generation that the pool had when the volume was attached.
 	Generation uint64 `json:"generation,omitempty"`
+	// IsRenewing is true while a Publish call stages the volume again for a later publication. The orchestrator
+	// considers such a volume staged, so the next Publish call must finish that work.
+	IsRenewing bool `json:"renewing,omitempty"`
+
 	// Source is the source of an NFS volume as it appears in the mount table.
 	Source string `json:"source,omitempty"`
 	// Major and Minor identify the attached block device. They are valid only while Boot is the
@@ -59,14 +63,20 @@ func (r *Stage) Kind() volume.Kind { return volume.KindOf(r.Protocol) }
 // IsLocalDataset reports whether the volume is a filesystem that the node mounts from its own pool.
 func (r *Stage) IsLocalDataset() bool { return r.Target.IsLocal() && r.Kind() == volume.Filesystem }
 
+// IsEndedBy reports whether a publication proves that the stage's access has ended. A node has at most one publication
+// of a volume, so each later one does. The controller ends a local volume's use itself.
+func (r *Stage) IsEndedBy(id volume.PublicationID) bool {
+	return !r.Target.IsLocal() && r.Target.Publication < id
+}
+
 // IsBlock reports whether the volume is staged as a raw device.
 func (r *Stage) IsBlock() bool { return r.Type == volume.Block.String() }
 
 // IsSameVolume reports whether the two records refer to the same disk or export. It ignores
-// portal and server addresses, because a volume's address can change.
+// the publication, and the portal and server addresses, because a volume's address can change.
 func (r *Stage) IsSameVolume(other *Stage) bool {
 	return r.Protocol == other.Protocol && r.Target.Share == other.Target.Share && r.Target.Dataset == other.Target.Dataset &&
-		r.Target.Key() == other.Target.Key() && r.Target.LUN == other.Target.LUN && r.Target.Serial == other.Target.Serial
+		r.Target.IQN == other.Target.IQN && r.Target.LUN == other.Target.LUN && r.Target.Serial == other.Target.Serial
 }
 
 // ConflictingField returns the name of the first field in which two stage records conflict, or
@@ -104,6 +114,8 @@ type Publish struct {
 	// DeviceReadOnly is true if this publication set the block device's read-only flag, which
 	// Unpublish must clear.
 	DeviceReadOnly bool `json:"deviceReadOnly,omitempty"`
+	// Publication is that of the stage at the time of the bind mount.
+	Publication volume.PublicationID `json:"publication,omitempty"`
 	// Boot, Major, Minor and Root identify the source of the bind mount. Root is empty for a
 	// block volume.
 	Boot  string `json:"boot"`

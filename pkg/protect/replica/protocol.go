@@ -48,6 +48,8 @@ type state struct {
 	KeepsScheduled bool `json:"keepsScheduled,omitempty"`
 	// ComparesPasswords is false up to version 0.5.0, which detects a missing password only after a migration's first round.
 	ComparesPasswords bool `json:"comparesPasswords,omitempty"`
+	// KnowsPublicationIDs is false up to version 0.6.0, which would shut out the nodes whose publications have an ID.
+	KnowsPublicationIDs bool `json:"knowsPublicationIDs,omitempty"`
 }
 
 // proposal describes a migration that has not begun.
@@ -138,5 +140,8 @@ func (p *Pool) currentState(ctx context.Context) (state, error) {
 
 func (p *Pool) stateOf(ctx context.Context, l local) (state, error) {
 	guid, err := p.cfg.ZFS.PoolProperty(ctx, p.Parent, "guid")
-	return state{l.isActive(), l.role, guid, manifest.GUID(l.parent), l.mountpoint(), p.Served.Identity(), true, true, true}, err
+	return state{
+		IsActive: l.isActive(), Role: l.role, PoolGUID: guid, ParentGUID: manifest.GUID(l.parent), Mountpoint: l.mountpoint(), Identity: p.Served.Identity(),
+		ListsRounds: true, KeepsScheduled: true, ComparesPasswords: true, KnowsPublicationIDs: true,
+	}, err
 }

@@ -72,6 +72,9 @@ func (p *Pool) survey(ctx context.Context, l local, host netip.AddrPort) (Survey
 			s.Obstacles = append(s.Obstacles, "the target would run no schedules or backups: upgrade Tarn there, or turn them off with `tarn protect`")
 		}
 	}
+	if err == nil && !target.State.KnowsPublicationIDs && slices.ContainsFunc(volumes, hasPublicationIDs) {
+		s.Obstacles = append(s.Obstacles, "the target would shut out the nodes of this version's attachments: upgrade Tarn there")
+	}
 	if err != nil {
 		s.Differences = []string{"the features and properties of the target were not compared: " + err.Error()}
 	} else {
@@ -84,6 +87,8 @@ func (p *Pool) survey(ctx context.Context, l local, host netip.AddrPort) (Survey
 	}
 	return s, ctx.Err()
 }
+
+func hasPublicationIDs(r *record.Volume) bool { return r.LastPublication() > 0 }
 
 func (p *Pool) volumeObstacles(volumes manifest.Tree, availableBytes int64) (list []string) {
 	var encrypted []string

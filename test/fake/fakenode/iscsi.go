@@ -52,6 +52,9 @@ func (a Initiator) Attach(ctx context.Context, t attach.Target, c *chap.Credenti
 			return fault.New(fault.Precondition, "the disk has another serial")
 		}
 		if d = a.Sessions[t.Key()]; d != nil {
+			if d.Initiator != t.Initiator {
+				a.Violation("attach of %s through the session of %s", t.Initiator, d.Initiator)
+			}
 			d.Size = l.Size
 			return nil
 		}
@@ -118,6 +121,18 @@ func (a Initiator) Detach(ctx context.Context, t attach.Target) error {
 	})
 }
 
+// Sever implements attach.Severer.
+func (a Initiator) Sever(_ context.Context, t attach.Target) error {
+	a.Mu.Lock()
+	defer a.Mu.Unlock()
+	return a.Effect("sever", func() error {
+		if d := a.Sessions[t.Key()]; d != nil && d.Initiator == t.Initiator {
+			a.DropSession(t.Key())
+		}
+		return nil
+	})
+}
+
 // Rescan implements attach.Attacher.
 func (a Initiator) Rescan(ctx context.Context, t attach.Target) error {
 	ended, err := failpoint.Begin(ctx, failpoint.Child, "rescan")
@@ -167,7 +182,11 @@ func (a Initiator) TargetOfDevice(major, minor int) (attach.Target, bool) {
 	defer a.Mu.Unlock()
 	for iqn, d := range a.Sessions {
 		if !isCable(iqn) && d.Number == (Number{major, minor}) {
-			return a.Names.Target(iqn, d.LUN.Index), true
+			t := a.Names.Target(iqn, d.LUN.Index)
+			if id, isOurs := a.Names.Scheme.PublicationOf(d.Initiator, a.Names.Node); isOurs {
+				t.Initiator, t.Publication = d.Initiator, id
+			}
+			return t, true
 		}
 	}
 	return attach.Target{}, false
@@ -186,7 +205,11 @@ func (a SweepingInitiator) Attachments(context.Context) ([]attach.Attachment, er
 	var list []attach.Attachment
 	add := func(iqn string, sessions int) {
 		if t := a.Names.Target(iqn, volume.LUN); t.Serial != "" {
-			list = append(list, attach.Attachment{Target: t, Server: "192.0.2.10", Sessions: sessions})
+			at := attach.Attachment{Target: t, Server: "192.0.2.10", Sessions: sessions}
+			if d := a.Sessions[iqn]; d != nil && d.LUN.access() != nil {
+				at.Lost = 1
+			}
+			list = append(list, at)
 		}
 	}
 	for iqn := range a.Sessions {
@@ -202,13 +225,17 @@ func (a SweepingInitiator) Attachments(context.Context) ([]attach.Attachment, er
 
 // DetachOrphan removes the initiator's session and node record, unless the disk is in use.
 func (a Initiator) DetachOrphan(ctx context.Context, t attach.Target) (removed []string, err error) {
-	iqn, initiator := t.Key(), t.Initiator
+	iqn := t.Key()
+	isOurs := func(initiator string) bool {
+		_, isOwnName := a.Names.Scheme.PublicationOf(initiator, a.Names.Node)
+		return isOwnName || initiator == t.Initiator
+	}
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	err = a.Effect("detach orphan", func() error {
 		if d := a.Sessions[iqn]; d != nil {
 			switch {
-			case d.Initiator != initiator:
+			case !isOurs(d.Initiator):
 				return fault.New(fault.Precondition, "the session is another initiator's")
 			case a.used(d.Number), d.Opened:
 				return fault.New(fault.Precondition, "the disk is used")
@@ -221,7 +248,7 @@ func (a Initiator) DetachOrphan(ctx context.Context, t attach.Target) (removed [
 			a.DropSession(iqn)
 			removed = append(removed, "session")
 		}
-		if r, ok := a.NodeRecords[iqn]; ok && r != initiator {
+		if r, ok := a.NodeRecords[iqn]; ok && !isOurs(r) {
 			return fault.New(fault.Precondition, "the record is another interface's")
 		} else if ok {
 			delete(a.NodeRecords, iqn)

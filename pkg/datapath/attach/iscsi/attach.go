@@ -82,7 +82,7 @@ func (a *Attacher) Attach(ctx context.Context, t attach.Target, c *chap.Credenti
 	return d, nil
 }
 
-// isUsable reports whether a session is logged in and belongs to this driver instance.
+// isUsable reports whether a session is logged in and belongs to the target's publication.
 func isUsable(s session, t attach.Target) bool {
 	return s.state == loggedIn && (s.initiator == "" || s.initiator == t.Initiator)
 }
@@ -93,6 +93,9 @@ func isUsable(s session, t attach.Target) bool {
 func (a *Attacher) closeStaleSessions(ctx context.Context, t attach.Target, sessions []session) error {
 	if err := a.checkUnmounted(ctx, sessions); err != nil {
 		return fault.New(fault.Unavailable, "cannot replace the lost session: %w: wait for the target to respond", err)
+	}
+	if err := a.checkMapUnmounted(ctx, t); err != nil {
+		return fault.New(fault.Unavailable, "cannot replace the lost session: %w", err)
 	}
 	// This also removes a map without sessions, which would send the writes of its old users through new paths.
 	if a.hasMapSettings(t) {
@@ -106,7 +109,7 @@ func (a *Attacher) closeStaleSessions(ctx context.Context, t attach.Target, sess
 			return err
 		}
 	}
-	return nil
+	return a.removeMapOf(ctx, t) // multipathd can also claim a disk with one path
 }
 
 // connect logs in and finds the disk.
@@ -148,7 +151,7 @@ func (a *Attacher) login(ctx context.Context, t attach.Target, portals []portal,
 }
 
 func (a *Attacher) prepareLogin(ctx context.Context, t attach.Target) error {
-	if err := a.ensureInterface(ctx, t.Initiator, 1); err != nil {
+	if err := a.ensureInterface(ctx, a.cfg.Names.interfaceInitiator(t), 1); err != nil {
 		return err
 	}
 	// Delete the records of an earlier attach, because their portal addresses can be outdated.
@@ -157,13 +160,13 @@ func (a *Attacher) prepareLogin(ctx context.Context, t attach.Target) error {
 
 // openSession creates the record of one portal, and logs in there.
 func (a *Attacher) openSession(ctx context.Context, t attach.Target, p portal, c *chap.Credentials) error {
-	iface := interfaceName(t.Initiator)
-	err := a.createRecord(ctx, t.IQN, p, iface, c)
+	iface := interfaceName(a.cfg.Names.interfaceInitiator(t))
+	err := a.createRecord(ctx, t, p, iface, c)
 	if strings.Contains(run.Stderr(err), "Could not read iface") {
 		// An upgrade of open-iscsi has changed the database directory, and the interface record
 		// exists only in the old directory. Create the record again and retry.
-		if err = a.ensureInterface(ctx, t.Initiator, len(a.databases)); err == nil {
-			err = a.createRecord(ctx, t.IQN, p, iface, c)
+		if err = a.ensureInterface(ctx, a.cfg.Names.interfaceInitiator(t), len(a.databases)); err == nil {
+			err = a.createRecord(ctx, t, p, iface, c)
 		}
 	}
 	if err == nil {

@@ -40,6 +40,9 @@ func (a *Attacher) Detach(ctx context.Context, t attach.Target) error {
 	if err := a.checkUnmounted(ctx, sessions); err != nil {
 		return err
 	}
+	if err := a.checkMapUnmounted(ctx, t); err != nil {
+		return err
+	}
 	if _, err := a.closeSessions(ctx, t, sessions); err != nil {
 		return err
 	}

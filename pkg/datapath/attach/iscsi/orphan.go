@@ -85,7 +85,7 @@ func (a *Attacher) Attachments(context.Context) ([]attach.Attachment, error) {
 // disk might be in use. Unlike Detach, it searches every process and mount namespace for
 // users of the disks.
 func (a *Attacher) DetachOrphan(ctx context.Context, t attach.Target) (removed []string, err error) {
-	iqn, initiator := t.IQN, t.Initiator
+	iqn, initiator := t.IQN, a.cfg.Names.interfaceInitiator(t)
 	if err := errors.Join(checkName("target", iqn), checkName("initiator", initiator)); err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func (a *Attacher) DetachOrphan(ctx context.Context, t attach.Target) (removed [
 		return nil, err
 	}
 	for _, s := range sessions {
-		if s.initiator != initiator {
+		if s.initiator != a.cfg.Names.withInitiator(t, s.initiator).Initiator {
 			return nil, fault.New(fault.Precondition, "session %d belongs to initiator %q, but this node uses %s", s.id, s.initiator, initiator)
 		}
 	}

@@ -15,38 +15,44 @@ const maxStackDepth = 8
 // device-mapper devices down to the disk. It returns false if the device is not backed by
 // exactly one iSCSI LUN.
 func (a *Attacher) TargetOfDevice(major, minor int) (attach.Target, bool) {
-	iqn, lun, ok := a.target(filepath.Join(a.sys, "dev/block", fmt.Sprintf("%d:%d", major, minor)), maxStackDepth)
+	found, ok := a.target(filepath.Join(a.sys, "dev/block", fmt.Sprintf("%d:%d", major, minor)), maxStackDepth)
 	if !ok {
 		return attach.Target{}, false
 	}
-	return a.cfg.Names.Target(iqn, lun), true
+	return a.cfg.Names.withInitiator(a.cfg.Names.Target(found.iqn, found.lun), found.initiator), true
 }
 
-func (a *Attacher) target(dir string, depth int) (iqn string, lun int, ok bool) {
+// origin identifies the LUN behind a disk, and the initiator that is logged in to it.
+type origin struct {
+	iqn, initiator string
+	lun            int
+}
+
+func (a *Attacher) target(dir string, depth int) (o origin, ok bool) {
 	real, err := filepath.EvalSymlinks(dir)
 	if err != nil || depth == 0 {
-		return "", 0, false
+		return origin{}, false
 	}
-	if iqn, lun, ok := a.targetOfPath(real); ok {
-		return iqn, lun, true
+	if o, ok := a.targetOfPath(real); ok {
+		return o, true
 	}
 	slaves, err := a.listDir(filepath.Join(real, "slaves"))
 	if err != nil {
-		return "", 0, false
+		return origin{}, false
 	}
 	for _, s := range slaves {
-		i, l, found := a.target(filepath.Join(real, "slaves", s), depth-1)
-		if !found || (ok && (i != iqn || l != lun)) {
-			return "", 0, false
+		below, found := a.target(filepath.Join(real, "slaves", s), depth-1)
+		if !found || (ok && (below.iqn != o.iqn || below.lun != o.lun)) {
+			return origin{}, false
 		}
-		iqn, lun, ok = i, l, true
+		o, ok = below, true
 	}
-	return iqn, lun, ok
+	return o, ok
 }
 
 // targetOfPath finds the target and LUN from a disk's sysfs path, which has the form
 // .../hostN/sessionN/targetH:C:T/H:C:T:L/block/sdX[/sdXN].
-func (a *Attacher) targetOfPath(path string) (iqn string, lun int, ok bool) {
+func (a *Attacher) targetOfPath(path string) (o origin, ok bool) {
 	parts := strings.Split(path, "/")
 	for i, p := range parts {
 		if !strings.HasPrefix(p, "session") || i+2 >= len(parts) || !strings.HasPrefix(parts[i+1], "target") {
@@ -54,10 +60,10 @@ func (a *Attacher) targetOfPath(path string) (iqn string, lun int, ok bool) {
 		}
 		lun, err := lunOf(parts[i+2])
 		if err != nil {
-			return "", 0, false
+			return origin{}, false
 		}
-		iqn, err := attribute(filepath.Join(a.sys, "class/iscsi_session", p), "targetname")
-		return iqn, lun, err == nil && iqn != ""
+		s, ok := a.readSession(p, func(target string) bool { return target != "" })
+		return origin{iqn: s.target, initiator: s.initiator, lun: lun}, ok
 	}
-	return "", 0, false
+	return origin{}, false
 }

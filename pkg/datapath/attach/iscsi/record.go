@@ -18,6 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
@@ -86,7 +87,8 @@ func (a *Attacher) interfaceCopies(name, initiator string) (copies int) {
 // createRecord creates the open-iscsi node record for one portal. First, iscsiadm creates
 // the file with the host's default settings. Then createRecord edits the file directly, so
 // that passwords never appear on a command line.
-func (a *Attacher) createRecord(ctx context.Context, iqn string, p portal, iface string, c *chap.Credentials) error {
+func (a *Attacher) createRecord(ctx context.Context, t attach.Target, p portal, iface string, c *chap.Credentials) error {
+	iqn := t.IQN
 	if err := a.iscsiadm(ctx, nil, "-m", "node", "-T", iqn, "-p", p.String(), "-I", iface, "-o", "new"); err != nil {
 		return classifyError(err, "create the node record of "+iqn)
 	}
@@ -98,7 +100,7 @@ func (a *Attacher) createRecord(ctx context.Context, iqn string, p portal, iface
 	if err != nil {
 		return fault.New(fault.Unavailable, "cannot read the node record of %s: %w", iqn, err)
 	}
-	content, err = withSettings(content, a.settings(c))
+	content, err = withSettings(content, append(a.settings(c), setting{"iface.initiatorname", t.Initiator}))
 	if err != nil {
 		return err
 	}

@@ -24,6 +24,9 @@ func (a *Attacher) Sever(ctx context.Context, t attach.Target) error {
 		return a.disableQueueing(ctx, m)
 	}
 	for _, s := range sessions {
+		if a.cfg.Names.withInitiator(t, s.initiator).Publication > t.Publication {
+			continue
+		}
 		// Log out even if a map keeps its queue, because the old host must get no further write.
 		err = errors.Join(err, a.stopQueueing(ctx, s), a.logout(ctx, s))
 	}

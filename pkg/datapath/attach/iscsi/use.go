@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/datapath/attach"
 	"github.com/tarn-csi/tarn/pkg/linux/blockdev"
 	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
@@ -72,6 +73,22 @@ func (a *Attacher) checkUnmounted(ctx context.Context, sessions []session) error
 		if user := a.blockDevices().KernelUser(name, mounts); user != "" {
 			return fault.New(fault.Precondition, "disk %s is still in use (%s): unmount it first", name, user)
 		}
+	}
+	return nil
+}
+
+// checkMapUnmounted is like checkUnmounted for a multipath map, which can outlive its sessions.
+func (a *Attacher) checkMapUnmounted(ctx context.Context, t attach.Target) error {
+	m, err := a.findMap(t)
+	if err != nil || m.dm == "" {
+		return err
+	}
+	mounts, err := a.mounts(ctx)
+	if err != nil {
+		return err
+	}
+	if user := a.blockDevices().KernelUser(m.dm, mounts); user != "" {
+		return inUseError(m.dm, user, nil)
 	}
 	return nil
 }

@@ -19,10 +19,10 @@ import (
 
 func TestParseAcceptsOnlyThisNodesContext(t *testing.T) {
 	names := testConfig().Names
-	want := names.Target(serial)
+	want := names.Target(serial, publication)
 	want.Portals, want.Multipath, want.ReadOnly = []string{"192.0.2.1:4420"}, true, true
 	c := volume.PublishContext{
-		Protocol: volume.NVMe, NQN: want.NQN, Initiator: want.Initiator, Serial: serial, Portals: want.Portals,
+		Protocol: volume.NVMe, NQN: want.NQN, Initiator: want.Initiator, Serial: serial, Portals: want.Portals, Publication: publication,
 		Multipath: true, ReadOnly: true, CHAP: volume.CHAPDerived,
 	}
 	if got, mode, err := names.Parse(c.Map()); err != nil || mode != c.CHAP || !reflect.DeepEqual(got, want) {
@@ -140,7 +140,7 @@ func TestOrphansAreOnlyThisNodes(t *testing.T) {
 	other := Names{testConfig().Names.Scheme, "other"}.Target("f" + serial[1:])
 	w.write("class/nvme-subsystem/nvme-subsys9", "subsysnqn", other.NQN)
 	must(t, w.Reload(guardName(other), mapper.Table{}))
-	want := []attach.Attachment{{Target: testConfig().Names.Target(serial), Server: "127.0.0.1", Sessions: 1}}
+	want := []attach.Attachment{{Target: testConfig().Names.Target(serial, publication), Server: "127.0.0.1", Sessions: 1}}
 	if got := value(w.a.Attachments(t.Context())); !reflect.DeepEqual(got, want) {
 		t.Fatalf("got %+v", got)
 	}

@@ -32,6 +32,7 @@ import (
 
 const (
 	serial           = "0123456789abcdef0123456789abcdef"
+	publication      = 1799462400000
 	portalA, portalB = "127.0.0.1:14420", "[::1]:14420"
 	subsystemDir     = "class/nvme-subsystem/nvme-subsys7/"
 )
@@ -152,7 +153,7 @@ func newWorld(t *testing.T, portals ...string) *world {
 		root: t.TempDir(), uuid: serial, sectors: 2048, onConnect: succeed, onFlush: succeed,
 		down: map[string]bool{}, ids: map[int]string{}, guards: map[string]mapper.Device{},
 	}
-	w.t, w.target = t, testConfig().Names.Target(serial)
+	w.t, w.target = t, testConfig().Names.Target(serial, publication)
 	w.target.Portals = portals
 	w.a = &Attacher{
 		cfg: testConfig(), host: blockdev.Host{Sys: w.root, Dev: w.root, Proc: w.root, Processes: procs.Reader{Dir: w.root, Timeout: time.Minute}}, driver: w, mapper: w, dial: w.dial,

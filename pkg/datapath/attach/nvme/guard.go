@@ -26,16 +26,22 @@ const (
 	guardTarget = "delay"
 )
 
-// guardName ends with a hash that distinguishes instances and nodes on one machine.
+// guardName has a hash that distinguishes instances and nodes on one machine. It ends with the publication's ID, if there is one.
 func guardName(t attach.Target) string {
 	sum := sha256.Sum256([]byte(t.NQN))
-	return fmt.Sprintf("%s%s-%x", guardPrefix, t.Serial, sum[:4])
+	name := fmt.Sprintf("%s%s-%x", guardPrefix, t.Serial, sum[:4])
+	if t.Publication == 0 {
+		return name
+	}
+	return name + "-" + t.Publication.String()
 }
 
 // targetOfGuard is the reverse of guardName. It returns false unless the guard belongs to this node.
 func (n Names) targetOfGuard(name string) (attach.Target, bool) {
-	uuid, _, _ := strings.Cut(strings.TrimPrefix(name, guardPrefix), "-")
-	if t := n.Target(uuid); volume.ValidUUID(uuid) && guardName(t) == name {
+	uuid, rest, _ := strings.Cut(strings.TrimPrefix(name, guardPrefix), "-")
+	_, digits, _ := strings.Cut(rest, "-")
+	id, _ := volume.ParsePublicationID(digits) // the comparison below refuses an invalid ID
+	if t := n.Target(uuid, id); volume.ValidUUID(uuid) && guardName(t) == name {
 		return t, true
 	}
 	return attach.Target{}, false

@@ -44,7 +44,7 @@ func serve(t *testing.T, portals ...string) *served {
 	realhost.Sh(t, "modprobe", "-a", "nvmet_tcp", "loop")
 	s := &served{file: t.TempDir() + "/disk"}
 	s.t, s.a = t, New(run.New(logrus.New()), testConfig())
-	s.target = s.a.cfg.Names.Target(fmt.Sprintf("%016x%016x", rand.Uint64(), rand.Uint64()))
+	s.target = s.a.cfg.Names.Target(fmt.Sprintf("%016x%016x", rand.Uint64(), rand.Uint64()), 1)
 	s.target.Portals = portals
 	s.subsystem, s.host = configfs+"subsystems/"+s.target.NQN, configfs+"hosts/"+s.target.Initiator
 	must(t, errors.Join(os.WriteFile(s.file, nil, 0o600), os.Truncate(s.file, volumeBytes)))

@@ -16,9 +16,10 @@ type Names struct {
 	Node string
 }
 
-// Target returns the target of a volume, without portals.
-func (n Names) Target(uuid string) attach.Target {
-	return attach.Target{NQN: n.Scheme.Subsystem(uuid, n.Node), Serial: uuid, Initiator: n.Scheme.Host(uuid, n.Node)}
+// Target returns the target of a publication, without portals.
+func (n Names) Target(uuid string, id volume.PublicationID) attach.Target {
+	s := n.Scheme.Subsystem(uuid, n.Node, id)
+	return attach.Target{NQN: s.NQN, Serial: uuid, Initiator: s.Host(), Publication: id}
 }
 
 // Parse returns the target in a publish context. It returns fault.Precondition if the context is for another node.
@@ -27,7 +28,7 @@ func (n Names) Parse(publishContext map[string]string) (attach.Target, volume.CH
 	if err != nil {
 		return attach.Target{}, "", err
 	}
-	t := n.Target(c.Serial)
+	t := n.Target(c.Serial, c.Publication)
 	if c.Initiator != t.Initiator || c.NQN != t.NQN {
 		return attach.Target{}, "", fault.New(fault.Precondition,
 			"subsystem %s allows %s, but this node's name is %s: set the same --instance and IQN prefix on the controller and on the node",

@@ -33,9 +33,9 @@ func (a *Attacher) TargetOfDevice(major, minor int) (attach.Target, bool) {
 // Attachments implements attach.DiskAttacher. The controllers of a disk count as one session, which is
 // lost while none of them works.
 func (a *Attacher) Attachments(context.Context) (list []attach.Attachment, err error) {
-	serials, err := a.serials()
-	for _, serial := range serials {
-		at := attach.Attachment{Target: a.cfg.Names.Target(serial)}
+	targets, err := a.attachedTargets()
+	for _, nqn := range slices.Sorted(maps.Keys(targets)) {
+		at := attach.Attachment{Target: targets[nqn]}
 		all, err := a.controllers(at.Target.NQN)
 		if err != nil {
 			return nil, err
@@ -50,32 +50,33 @@ func (a *Attacher) Attachments(context.Context) (list []attach.Attachment, err e
 	return list, err
 }
 
-// serials returns the volumes that have a guard or a subsystem on this node.
-func (a *Attacher) serials() ([]string, error) {
+// attachedTargets returns the targets that have a guard or a subsystem on this node, by NQN.
+func (a *Attacher) attachedTargets() (map[string]attach.Target, error) {
 	guards, err := a.mapper.List()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	found := map[string]bool{}
+	found := map[string]attach.Target{}
 	for _, name := range guards {
 		if t, ok := a.cfg.Names.targetOfGuard(name); ok {
-			found[t.Serial] = true
+			found[t.NQN] = t
 		}
 	}
 	subsystems, err := a.subsystems()
 	for nqn := range subsystems {
-		uuid, node, ok := a.cfg.Names.Scheme.ParseSubsystem(nqn)
-		if !ok || node != a.cfg.Names.Node || found[uuid] {
+		s, isOurs := a.cfg.Names.Scheme.ParseSubsystem(nqn)
+		t := a.cfg.Names.Target(s.UUID, s.Publication)
+		if _, hasGuard := found[nqn]; !isOurs || t.NQN != nqn || hasGuard {
 			continue
 		}
 		// A subsystem outlives its controllers while udev has the disk open.
 		if all, err := a.controllers(nqn); err != nil {
 			return nil, err
 		} else if len(all) > 0 {
-			found[uuid] = true
+			found[nqn] = t
 		}
 	}
-	return slices.Sorted(maps.Keys(found)), err
+	return found, err
 }
 
 // DetachOrphan implements attach.DiskAttacher.

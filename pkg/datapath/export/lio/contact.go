@@ -17,7 +17,7 @@ var (
 func (e *Exporter) Contact(_ context.Context, v export.Volume, c export.Client) (map[string]string, error) {
 	contact := volume.PublishContext{
 		Protocol: volume.ISCSI, IQN: e.Name(v.UUID), LUN: volume.LUN, Serial: v.UUID,
-		Initiator: e.naming.Initiator(c.Node.Name), CHAP: c.CHAP,
+		Initiator: e.naming.Initiator(c.Node.Name, c.Publication), CHAP: c.CHAP,
 	}
 	for _, portal := range v.Portals {
 		contact.Portals = append(contact.Portals, portal.String())
@@ -27,7 +27,7 @@ func (e *Exporter) Contact(_ context.Context, v export.Volume, c export.Client) 
 
 // Admits implements export.Exporter.
 func (e *Exporter) Admits(s export.Status, g export.Grant) bool {
-	return slices.Contains(s.Clients, e.naming.Initiator(g.Node))
+	return slices.Contains(s.Clients, e.naming.Initiator(g.Node, g.Publication))
 }
 
 // Name implements export.Exporter. It returns the IQN of the volume's target.

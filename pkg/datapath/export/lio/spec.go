@@ -56,7 +56,7 @@ func (e *Exporter) newSpec(v export.Volume) (targetSpec, error) {
 		return spec, err
 	}
 	for _, g := range v.SortedGrants() {
-		if err := spec.addGrant(g, e.naming.Initiator(g.Node)); err != nil {
+		if err := spec.addGrant(g, e.naming.Initiator(g.Node, g.Publication)); err != nil {
 			return spec, err
 		}
 	}

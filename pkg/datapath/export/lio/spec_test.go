@@ -88,7 +88,7 @@ func TestNamesAreBounded(t *testing.T) {
 	h := fakeHost(t)
 	i := h.instance(t, longest)
 	node := grant(strings.Repeat("n", volume.MaxNodeName), &credentials, false)
-	name := i.naming.Initiator(node.Node)
+	name := i.naming.Initiator(node.Node, 0)
 	v := grants(h.volume(t, 1), node)
 	n := i.pathsFor(v.UUID)
 	if len(n.iqn) > volume.MaxIQN || len(name) != volume.MaxIQN {

@@ -52,9 +52,11 @@ type cacheEntry struct {
 }
 
 // entries returns the entries of the handle cache and the export cache.
-func (k caches) entries() ([]cacheEntry, error) {
+func (k caches) entries() ([]cacheEntry, error) { return k.entriesOf(exportCaches()...) }
+
+func (k caches) entriesOf(names ...string) ([]cacheEntry, error) {
 	var entries []cacheEntry
-	for _, cache := range exportCaches() {
+	for _, cache := range names {
 		raw, err := os.ReadFile(k.file(cache, "content"))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
@@ -66,7 +68,11 @@ func (k caches) entries() ([]cacheEntry, error) {
 
 // served is like entries, but returns paths on the server. The kernel lists those of the host.
 func (k caches) served(root RootDir) ([]cacheEntry, error) {
-	entries, err := k.entries()
+	return k.servedFrom(root, exportCaches()...)
+}
+
+func (k caches) servedFrom(root RootDir, names ...string) ([]cacheEntry, error) {
+	entries, err := k.entriesOf(names...)
 	for i := range entries {
 		entries[i].path, _ = root.Served(entries[i].path)
 	}

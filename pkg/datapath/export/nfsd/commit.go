@@ -84,6 +84,14 @@ func (e *Exporter) runBatch(jobs []*job) error {
 		_, err := e.run.Run(ctx, run.Cmd{Tool: "exportfs", Args: []string{"-r"}})
 		return err
 	}
+	// A client's earlier handles must be gone before mountd's table admits that client again.
+	if slices.ContainsFunc(jobs, func(j *job) bool { return len(j.add) > 0 }) {
+		if err := e.expireHandles(jobs); err != nil {
+			if err := e.flushAfter(ctx, err); err != nil {
+				return err
+			}
+		}
+	}
 	newClient, err := editTables(ctx, e.settings.recent(), jobs)
 	if err != nil {
 		return err
@@ -94,11 +102,19 @@ func (e *Exporter) runBatch(jobs []*job) error {
 			return err
 		}
 	}
-	if current {
-		if err = e.expire(ctx, jobs); err == nil {
-			return nil
-		}
-		e.log.WithError(err).Debug("cannot expire single entries of the kernel's export caches; flushing the caches")
+	if !current {
+		return e.flushAfter(ctx, nil)
+	}
+	if err := e.expire(ctx, jobs); err != nil {
+		return e.flushAfter(ctx, err)
+	}
+	return nil
+}
+
+// flushAfter flushes the kernel's export caches. cause is the failure to expire single entries, or nil.
+func (e *Exporter) flushAfter(ctx context.Context, cause error) error {
+	if cause != nil {
+		e.log.WithError(cause).Debug("cannot expire single entries of the kernel's export caches; flushing the caches")
 	}
 	e.caches.waitForNextSecond(ctx)
 	return e.caches.flush(exportCaches()...)

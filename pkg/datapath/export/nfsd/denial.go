@@ -52,11 +52,13 @@ func (e *Exporter) replaceDenials() error {
 			if answered[answer{domain, dir}] {
 				continue
 			}
-			id, err := table.handleID(served, dir)
-			if err == nil && slices.Contains(ids, id) {
-				err = e.answerForVolume(handleRequest{client: escapeWord(domain), fsid: id}, served, dir)
-			}
+			current, err := table.handleIDs(served, dir, domain)
 			errs = append(errs, err)
+			for _, id := range current {
+				if slices.Contains(ids, id) {
+					errs = append(errs, e.answerForVolume(handleRequest{client: escapeWord(domain), fsid: id}, served, dir))
+				}
+			}
 		}
 	}
 	return errors.Join(errs...)
@@ -72,13 +74,12 @@ func (e *Exporter) answerForVolume(r handleRequest, served, dir string) error {
 }
 
 // pathsOf returns the paths that are exported to a domain with the option mountpoint, as all
-// volumes are. A domain that is an address may also be listed under a host name.
+// volumes are.
 func (t etab) pathsOf(domain string) []string {
-	names := strings.Split(strings.TrimPrefix(domain, "$"), ",")
 	var paths []string
 	for path, hosts := range t {
 		for host, o := range hosts {
-			if o.mountpoint != "" && (slices.Contains(names, host) || domain[0] == '$' && isHostName(host)) {
+			if o.mountpoint != "" && mayBeInDomain(host, domain) {
 				paths = append(paths, path)
 				break
 			}

@@ -47,6 +47,9 @@ func (e *Exporter) expire(ctx context.Context, jobs []*job) error {
 	if i := slices.IndexFunc(entries, func(c cacheEntry) bool { return c.valid && slices.ContainsFunc(jobs, c.isOutdatedBy) }); i >= 0 {
 		return fmt.Errorf("the kernel still grants %s to %s", entries[i].path, entries[i].domain)
 	}
+	if err := e.expireHandles(jobs); err != nil {
+		return err
+	}
 	if slices.ContainsFunc(entries, func(c cacheEntry) bool { return slices.ContainsFunc(jobs, c.holdsUnexported) }) {
 		return e.sweepSoon(ctx)
 	}

@@ -316,7 +316,7 @@ func clients(v export.Volume) []client {
 				continue
 			}
 			seen[a] = true
-			list = append(list, client{addr: a, options: optionsFor(v.Squash, g.ReadOnly).withFilesystemID(v.FilesystemID)})
+			list = append(list, client{addr: a, options: optionsFor(v.Squash, g.ReadOnly).withFilesystemID(g.FilesystemID)})
 		}
 	}
 	return list

@@ -1,7 +1,6 @@
 package nfsd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/base/smallfile"
+	"github.com/tarn-csi/tarn/pkg/linux/mount"
 )
 
 const (
@@ -38,8 +38,8 @@ const (
 // Newer versions of mountd deny such a request instead. Run replaces that denial with
 // the same answer.
 //
-// The answer grants no access, because the kernel still asks mountd which clients are
-// allowed to use the path.
+// Run answers only for the ID that the client has in mountd's table, so the handles of an
+// ended publication stay stale.
 func (e *Exporter) Run(ctx context.Context) {
 	tick := time.NewTicker(resumeInterval)
 	defer tick.Stop()
@@ -86,52 +86,43 @@ func (e *Exporter) answerOverdue(before map[handleRequest]bool) (map[handleReque
 		return nil, err
 	}
 	open := parseHandleRequests(string(raw))
-	var sources map[string]string
+	sources := map[string]map[string]string{} // by client
 	var errs []error
 	for request := range open {
 		if !before[request] {
 			continue
 		}
-		if sources == nil {
-			sources, err = e.mountedSources()
+		if sources[request.client] == nil {
+			sources[request.client], err = e.mountedSources(mount.Unescape(request.client))
 			errs = append(errs, err)
 		}
-		if source, ok := sources[request.fsid]; ok {
+		if source, ok := sources[request.client][request.fsid]; ok {
 			errs = append(errs, e.answer(request, source))
 		}
 	}
 	return open, errors.Join(errs...)
 }
 
-// mountedSources returns a map from filesystem ID to path for the mounted exports of this
-// instance. If one path cannot be examined, the remaining paths are returned together with
-// the error.
-func (e *Exporter) mountedSources() (map[string]string, error) {
+// mountedSources returns a map from filesystem ID to path for the mounted exports that this
+// instance has for a domain. If one path cannot be examined, the remaining paths are returned
+// together with the error.
+func (e *Exporter) mountedSources(domain string) (map[string]string, error) {
 	paths, err := e.sources()
 	table, tableErr := e.table()
 	errs := []error{err, tableErr}
 	sources := map[string]string{}
 	root := e.settings.recent().RootDir
-	for path := range paths {
-		id, err := table.handleID(path, root.OnHost(path))
-		if errs = append(errs, err); id != "" {
+	for _, path := range table.pathsOf(domain) {
+		if !paths[path] {
+			continue
+		}
+		ids, err := table.handleIDs(path, root.OnHost(path), domain)
+		errs = append(errs, err)
+		for _, id := range ids {
 			sources[id] = root.OnHost(path)
 		}
 	}
 	return sources, errors.Join(errs...)
-}
-
-// handleID returns the filesystem ID in the handles of an export, in the form of a request. It returns ""
-// if dir, the export's directory on the host, is not a mount point.
-func (t etab) handleID(served, dir string) (string, error) {
-	id, err := FilesystemID(dir)
-	if id == "" {
-		return "", err
-	}
-	for _, o := range t[served] {
-		id = cmp.Or(strings.ReplaceAll(o.fsid, "-", ""), id)
-	}
-	return `\x` + id, nil
 }
 
 // FilesystemID returns the ID that the server gives the filesystem at dir if its export has no option

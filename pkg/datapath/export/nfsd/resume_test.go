@@ -40,11 +40,11 @@ func FuzzParseHandleRequests(f *testing.F) {
 	})
 }
 
-func TestHandlesHaveTheIDOfTheirExport(t *testing.T) {
+func TestHandlesHaveTheIDOfTheirClient(t *testing.T) {
 	const id = "c1e2b12e001dacc00000000000000000"
-	table := etab{"/served": {"192.0.2.1": options{}.withFilesystemID(id)}}
+	table := etab{"/served": {"192.0.2.1": options{}.withFilesystemID(id), "192.0.2.2": options{}.withFilesystemID(strings.Repeat("f", 32))}}
 	for dir, want := range map[string]string{"/proc": `\x` + id, t.TempDir(): ""} {
-		if got, err := table.handleID("/served", dir); got != want || err != nil {
+		if got, err := table.handleIDs("/served", dir, "192.0.2.1"); strings.Join(got, " ") != want || err != nil {
 			t.Errorf("%s has the ID %q, %v, want %q", dir, got, err, want)
 		}
 	}

@@ -22,7 +22,7 @@ func (e *Exporter) Contact(ctx context.Context, v export.Volume, c export.Client
 			return nil, err
 		}
 	}
-	s := e.subsystemOf(v.UUID, c.Node.Name)
+	s := e.subsystemOf(v.UUID, export.Grant{Node: c.Node.Name, Publication: c.Publication})
 	contact := volume.PublishContext{Protocol: volume.NVMe, NQN: s.nqn, Serial: v.UUID, Initiator: s.hostNQN, CHAP: c.CHAP}
 	for _, portal := range v.Portals {
 		contact.Portals = append(contact.Portals, portal.String())
@@ -31,8 +31,8 @@ func (e *Exporter) Contact(ctx context.Context, v export.Volume, c export.Client
 }
 
 // Admits implements export.Exporter. The clients of an export are the names of its nodes.
-func (*Exporter) Admits(s export.Status, g export.Grant) bool {
-	return slices.Contains(s.Clients, g.Node)
+func (e *Exporter) Admits(s export.Status, g export.Grant) bool {
+	return slices.Contains(s.Clients, e.subsystemOf(s.UUID, g).node)
 }
 
 // Name implements export.Exporter. It returns the common prefix of the volume's subsystems.

@@ -96,7 +96,7 @@ func (c call) ensure(v export.Volume) error {
 		return err
 	}
 	for _, g := range v.SortedGrants() {
-		s := c.subsystemOf(v.UUID, g.Node)
+		s := c.subsystemOf(v.UUID, g)
 		if err := c.ensureSubsystem(s, g); err != nil {
 			return err
 		}
@@ -122,21 +122,21 @@ func (e *Exporter) validate(v export.Volume) error {
 		return fault.New(fault.Invalid, "no portal is configured")
 	}
 	for _, g := range v.Grants {
-		if _, _, ok := e.cfg.Naming.ParseSubsystem(e.cfg.Naming.Subsystem(v.UUID, g.Node)); !ok {
+		if s, ok := e.cfg.Naming.ParseSubsystem(e.subsystemOf(v.UUID, g).nqn); !ok || s.Publication != g.Publication {
 			return fault.New(fault.Invalid, "UUID %q and node %q do not form a valid NQN", volume.Printable(v.UUID), volume.Printable(g.Node))
 		}
 	}
 	return nil
 }
 
-// revokeOthers removes the subsystems of the nodes without a grant.
+// revokeOthers removes the subsystems of the publications without a grant.
 func (c call) revokeOthers(uuid string, grants []export.Grant) error {
 	list, err := c.subsystems(uuid)
 	if err != nil {
 		return err
 	}
 	for _, s := range list {
-		if !slices.ContainsFunc(grants, func(g export.Grant) bool { return g.Node == s.node }) {
+		if !slices.ContainsFunc(grants, func(g export.Grant) bool { return c.subsystemOf(uuid, g) == s }) {
 			err = errors.Join(err, c.removeSubsystem(s))
 		}
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 func (h *host) answer(k *fakenvmet.Kernel, at netip.AddrPort, v export.Volume, node, key string) fakenvmet.Answer {
-	answer, _ := k.Connect(at, h.Naming.Subsystem(v.UUID, node), h.Naming.Host(v.UUID, node), key)
+	answer, _ := k.Connect(at, h.Naming.Subsystem(v.UUID, node, 0).NQN, h.Naming.Subsystem(v.UUID, node, 0).Host(), key)
 	return answer
 }
 

@@ -31,7 +31,7 @@ func (h *host) dial(v export.Volume, name, options string) (*node, error) {
 	defer fabrics.Close()
 	if err := nosignal.Do(func() error {
 		_, err := fmt.Fprintf(fabrics, "transport=tcp,traddr=%s,trsvcid=%d,nqn=%s,hostnqn=%s,hostid=%s-0000-4000-8000-%012x,ctrl_loss_tmo=-1,reconnect_delay=1,keep_alive_tmo=120%s",
-			portal.Addr(), portal.Port(), h.Naming.Subsystem(v.UUID, name), h.Naming.Host(v.UUID, name), v.UUID[:8], name[0], options)
+			portal.Addr(), portal.Port(), h.Naming.Subsystem(v.UUID, name, 0).NQN, h.Naming.Subsystem(v.UUID, name, 0).Host(), v.UUID[:8], name[0], options)
 		return err
 	}); err != nil {
 		return nil, err

@@ -253,7 +253,7 @@ func TestGuestAuthentication(t *testing.T) {
 		return
 	}
 	h.ensure(v)
-	if dir, err := os.Stat(configfs.Root + "/nvmet/hosts/" + h.Naming.Host(v.UUID, "a")); err != nil || dir.Mode().Perm() != 0o700 {
+	if dir, err := os.Stat(configfs.Root + "/nvmet/hosts/" + h.Naming.Subsystem(v.UUID, "a", 0).Host()); err != nil || dir.Mode().Perm() != 0o700 {
 		t.Errorf("other users can read the keys: %v", err)
 	}
 	nodeKey, hostKey := secret.NVMeKeys()

@@ -118,7 +118,7 @@ func (h *host) volume(n int, grants ...export.Grant) export.Volume {
 }
 
 func (h *host) subsystem(v export.Volume, node string) string {
-	return "nvmet/subsystems/" + h.Naming.Subsystem(v.UUID, node)
+	return "nvmet/subsystems/" + h.Naming.Subsystem(v.UUID, node, 0).NQN
 }
 
 func (h *host) ensure(v export.Volume) export.Volume {

@@ -108,7 +108,7 @@ func (e *Exporter) ListForeign(ctx context.Context) (list []export.Foreign, err 
 	c := e.begin(ctx)
 	names, err := c.names(subsystemsDir, configfs.Directory, "")
 	for _, nqn := range names {
-		if _, _, isOurs := e.cfg.Naming.ParseSubsystem(nqn); isOurs {
+		if _, isOurs := e.cfg.Naming.ParseSubsystem(nqn); isOurs {
 			continue
 		}
 		other := export.Foreign{Name: nqn}
@@ -128,7 +128,7 @@ func (e *Exporter) ListForeign(ctx context.Context) (list []export.Foreign, err 
 func (e *Exporter) ForeignAt(ctx context.Context, portal netip.AddrPort) ([]string, error) {
 	links, err := e.begin(ctx).linksAt(portal, true)
 	return slices.DeleteFunc(links, func(nqn string) bool {
-		_, _, isOurs := e.cfg.Naming.ParseSubsystem(nqn)
+		_, isOurs := e.cfg.Naming.ParseSubsystem(nqn)
 		return isOurs
 	}), err
 }

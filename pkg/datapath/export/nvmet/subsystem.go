@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/datapath/export"
 	"github.com/tarn-csi/tarn/pkg/datapath/export/configfs"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 const (
@@ -23,8 +24,10 @@ const (
 // so that it reveals all other leftovers in configfs.
 type subsystem struct{ uuid, node, nqn, hostNQN string }
 
-func (e *Exporter) subsystemOf(uuid, node string) subsystem {
-	return subsystem{uuid, node, e.cfg.Naming.Subsystem(uuid, node), e.cfg.Naming.Host(uuid, node)}
+func newSubsystem(s volume.Subsystem) subsystem { return subsystem{s.UUID, s.Node, s.NQN, s.Host()} }
+
+func (e *Exporter) subsystemOf(uuid string, g export.Grant) subsystem {
+	return newSubsystem(e.cfg.Naming.Subsystem(uuid, g.Node, g.Publication))
 }
 
 func (s subsystem) dir() string       { return subsystemsDir + s.nqn }
@@ -45,8 +48,8 @@ func (s subsystem) identity() []setting {
 func (c call) subsystems(uuid string) (list []subsystem, err error) {
 	names, err := c.names(subsystemsDir, configfs.Directory, c.cfg.Naming.Volume(uuid))
 	for _, name := range names {
-		if uuid, node, ok := c.cfg.Naming.ParseSubsystem(name); ok {
-			list = append(list, c.subsystemOf(uuid, node))
+		if s, ok := c.cfg.Naming.ParseSubsystem(name); ok {
+			list = append(list, newSubsystem(s))
 		}
 	}
 	return list, err
