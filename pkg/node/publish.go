@@ -62,8 +62,8 @@ func (s *Service) publish(ctx context.Context, req *PublishRequest) error {
 	if len(req.PublishContext) > 0 && wantsLocal != staged.Target.IsLocal() {
 		return otherWayError(staged)
 	}
-	if len(req.PublishContext) > 0 && !wantsLocal && publicationIn(req.PublishContext) != staged.Target.Publication {
-		return outdatedContextError(staged)
+	if staged.IsEndedBy(publicationIn(req.PublishContext)) { // another call has staged it since renewStage
+		return fault.New(fault.Unavailable, "volume %s is staged under an earlier publication: retry", req.VolumeID)
 	}
 	return s.whileGranted(ctx, staged, func() error { return s.publishStaged(ctx, req, staged, known) })
 }

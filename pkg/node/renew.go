@@ -26,11 +26,6 @@ func hasEnded(p *stagerecord.Publish, staged *stagerecord.Stage) bool {
 	return !staged.Target.IsLocal() && p.Publication != staged.Target.Publication
 }
 
-func outdatedContextError(staged *stagerecord.Stage) error {
-	return fault.New(fault.Precondition, "volume %s is staged at %s under another publication: pass the context that ControllerPublishVolume returned last",
-		staged.VolumeID, staged.StagingPath)
-}
-
 // renewStage stages a volume again if a Publish call has a later publication than the volume's stage.
 func (s *Service) renewStage(ctx context.Context, req *PublishRequest) error {
 	staged, err := s.records.ReadStage(req.VolumeID, req.StagingPath)
@@ -77,7 +72,7 @@ func (v Staged) Sever(ctx context.Context, r *stagerecord.Stage) error {
 // replaceEnded removes what an ended publication has left at the staging path. It takes the path's record, which can
 // be nil, and returns the record with which the stage continues.
 func (s *Service) replaceEnded(ctx context.Context, stage *stageOp, found *stagerecord.Stage) (*stagerecord.Stage, error) {
-	if err := s.checkNoLaterStage(ctx, stage); err != nil {
+	if err := s.useLatestPublication(stage); err != nil {
 		return nil, err
 	}
 	if found == nil {
@@ -87,7 +82,7 @@ func (s *Service) replaceEnded(ctx context.Context, stage *stageOp, found *stage
 		return nil, nil
 	}
 	stage.IsRenewing = stage.IsRenewing || found.IsRenewing
-	if found.Target.IsLocal() || found.Target.Publication == stage.Target.Publication {
+	if !found.IsEndedBy(stage.Target.Publication) {
 		return found, nil
 	}
 	if err := s.removeEnded(ctx, stage, found); err != nil {
@@ -100,34 +95,16 @@ func (s *Service) replaceEnded(ctx context.Context, stage *stageOp, found *stage
 	return &next, s.records.SaveStage(&next)
 }
 
-// checkNoLaterStage refuses a late request of an ended publication, which would disconnect the current one.
-func (s *Service) checkNoLaterStage(ctx context.Context, stage *stageOp) error {
+// useLatestPublication gives a stage the identity of a later publication that the node has already staged. The request
+// is then late, or comes from a restored etcd, and its own identity would disconnect the volume.
+func (s *Service) useLatestPublication(stage *stageOp) error {
 	records, err := s.records.ListStages(stage.VolumeID)
-	if err != nil {
-		return err
-	}
 	for _, r := range records {
-		if r.Target.IsLocal() || r.Target.Publication <= stage.Target.Publication {
-			continue
-		}
-		isConnected, err := s.isConnected(ctx, r)
-		if err != nil {
-			return err
-		}
-		if isConnected {
-			return outdatedContextError(r)
+		if r.IsSameVolume(&stage.Stage) && stage.IsEndedBy(r.Target.Publication) {
+			stage.Target.Publication, stage.Target.Initiator, stage.Target.NQN = r.Target.Publication, r.Target.Initiator, r.Target.NQN
 		}
 	}
-	return nil
-}
-
-// isConnected reports whether a stage still has its disk or its NFS mount.
-func (s *Service) isConnected(ctx context.Context, r *stagerecord.Stage) (bool, error) {
-	if r.Kind() == volume.Filesystem {
-		return s.isStageActive(ctx, r)
-	}
-	_, isAttached, err := s.findDevice(ctx, r)
-	return isAttached, err
+	return err
 }
 
 // removeEnded unmounts and detaches a severed stage. Its pods keep their own mounts, whose I/O fails.

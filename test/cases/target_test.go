@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/test/inprocess"
 )
 
@@ -49,6 +50,13 @@ func TestC22APasswordThatCannotBeWrittenLeavesTheTargetClosed(t *testing.T) {
 		auth := w.attribute(t, "acls", iqn, "/auth/password")
 		w.unpublish(t, p, id)
 
+		// A last ID that is ahead of the clock makes the next initiator name predictable.
+		const last = volume.PublicationID(99_999_999_999_998)
+		if err := w.Storage.Pool.Set(ctx, "tank/csi/c22", zfs.Setting{Name: volume.PropLastPublication, Value: last.String()}); err != nil {
+			t.Fatal(err)
+		}
+		initiator := w.Storage.Naming.Initiator("worker-2", last+1)
+		auth = strings.Replace(auth, info.GetPublishContext()["initiator"], initiator, 1)
 		w.Storage.Writes.FailAt("write", auth, 1, syscall.EROFS)
 		_, err = p.ControllerPublishVolume(ctx, r)
 		w.Storage.Writes.Heal()
@@ -61,11 +69,11 @@ func TestC22APasswordThatCannotBeWrittenLeavesTheTargetClosed(t *testing.T) {
 		if open := w.enabled(iqn); open {
 			t.Error("the target is open after its password could not be written")
 		}
-		if s := w.Storage.Configfs.Login(iqn, w.Storage.Naming.Initiator("worker-2", 0), "", ""); s != nil {
+		if s := w.Storage.Configfs.Login(iqn, initiator, "", ""); s != nil {
 			t.Error("a login without a password is let in")
 		}
 		must[*csi.ControllerPublishVolumeResponse](t, "publish again")(p.ControllerPublishVolume(ctx, r))
-		if s := w.Storage.Configfs.Login(iqn, w.Storage.Naming.Initiator("worker-2", 0), sentinelUser, sentinelPassword); s == nil {
+		if s := w.Storage.Configfs.Login(iqn, initiator, sentinelUser, sentinelPassword); s == nil {
 			t.Error("the pair does not log in, so no password was ever written")
 		}
 		w.unpublish(t, p, id)

@@ -142,6 +142,7 @@ func dropOne(e *rig.Env, protocol string) {
 		v.Portals = []netip.AddrPort{netip.AddrPortFrom(netip.MustParseAddr(rig.Address), 3260)}
 		c := chap.Derive(chap.NodeKey(e.Config.MasterKey, g.Node), g.Node, v.UUID)
 		g.CHAP = &c
+		g.Publication, _ = e.Naming.PublicationOf(list[0].Clients[0], name)
 	}
 	v.Grants = []export.Grant{g}
 	rig.Must(e.T, x.Ensure(e.T.Context(), v))

@@ -22,7 +22,7 @@ func lines(list []report.Entry) []string {
 	for _, v := range list {
 		clients := []string{}
 		for _, c := range v.Clients {
-			clients = append(clients, c[strings.LastIndexByte(c, ':')+1:])
+			clients = append(clients, rig.NodeOf(c))
 		}
 		line := v.ID + " " + v.Export + " " + strings.Join(clients, ",")
 		if len(v.Conditions) > 0 {

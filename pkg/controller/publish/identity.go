@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -34,6 +35,22 @@ func (pb *Publisher) identityFor(r *record.Volume, node volume.NodeID) record.Id
 		return record.Identity{}
 	}
 	return r.NextIdentity(node, time.Now())
+}
+
+// releaseEndedLocks precedes a new publication. It only logs a failure, because most pods need no lock of an earlier one.
+func (pb *Publisher) releaseEndedLocks(ctx context.Context, p *pool.Pool, r *record.Volume, next record.Identity, c export.Client) {
+	keeper, keepsLocks := pb.cfg.Exporters[r.Params.Protocol].(export.LockKeeper)
+	if hasOwnHandles := next.ID > 0 && next.HandlesOf == next.ID; !keepsLocks || !hasOwnHandles {
+		return
+	}
+	v := exportOf(p, r)
+	var err error
+	if v.Grants, err = pb.grants(p, r); err == nil {
+		err = keeper.ReleaseEnded(ctx, v, c)
+	}
+	if err != nil {
+		pb.pools.Log(r.ID).WithError(err).WithField("node", c.Node.Name).Warn("cannot release the locks of an ended publication")
+	}
 }
 
 // HasEnded reports whether a node's access to a disk has ended for good. It returns true only if this host serves the

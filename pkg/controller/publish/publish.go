@@ -15,6 +15,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/localaccess"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/datapath/export"
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -125,6 +126,9 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 	}
 	if err != nil {
 		return nil, err
+	}
+	if !repeated && !wanted.IsLocal() {
+		pb.releaseEndedLocks(ctx, p, rec, wanted.Identity, export.Client{Node: node, MountOptions: rec.Params.MountOptionsOf(req.Capability)})
 	}
 	format, learned, err := pb.formatRule(ctx, rec, node.Name, wanted)
 	if err != nil {

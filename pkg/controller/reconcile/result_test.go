@@ -80,7 +80,7 @@ func TestReconcileCountsSessions(t *testing.T) {
 	e := rig.New(t, func(c *controller.Config) { c.Pools[0].CHAP = volume.CHAPNone })
 	v := e.MustCreate(rig.Request("v", volume.ISCSI))
 	info := e.MustPublish(rig.To(v, rig.NodeA))
-	session := e.Configfs.Login(info[volume.KeyIQN], e.Naming.Initiator("worker-a", 0), "", "")
+	session := e.Configfs.Login(info[volume.KeyIQN], info[volume.KeyInitiator], "", "")
 	if session == nil {
 		t.Fatal("the initiator is refused")
 	}

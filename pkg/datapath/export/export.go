@@ -153,6 +153,13 @@ type Gate interface {
 	OpenPortals(ctx context.Context, portals []netip.AddrPort) error
 }
 
+// LockKeeper is an Exporter whose server keeps a node's locks after its access has ended.
+type LockKeeper interface {
+	// ReleaseEnded releases the locks that a node still has from an ended publication, as far as no other node or volume
+	// loses any. Call it before the node gets the volume again. v.Grants has the other nodes.
+	ReleaseEnded(ctx context.Context, v Volume, c Client) error
+}
+
 // SessionLister is an Exporter that can list the connected nodes.
 type SessionLister interface {
 	// Sessions returns the clients that are logged in to a volume.

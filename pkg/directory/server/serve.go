@@ -70,7 +70,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener, config *tls.C
 	}
 	server.RegisterService(&grpc.ServiceDesc{
 		ServiceName: wire.StatusService,
-		Methods:     []grpc.MethodDesc{
+		Methods: []grpc.MethodDesc{
 			{MethodName: wire.StatusMethod, Handler: s.statusHandler()},
 			{MethodName: wire.RosterMethod, Handler: s.rosterHandler()},
 			{MethodName: wire.EndedMethod, Handler: s.endedHandler()},

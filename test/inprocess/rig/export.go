@@ -27,11 +27,21 @@ func (e *Env) Opened() []string {
 	for _, line := range e.Targets() {
 		_, rest, ok := strings.Cut(line, "/acls/")
 		if name, end, _ := strings.Cut(rest, "/"); ok && name != "" && end == "" {
-			list = append(list, name[strings.LastIndexByte(name, ':')+1:])
+			list = append(list, NodeOf(name))
 		}
 	}
 	slices.Sort(list)
 	return list
+}
+
+// NodeOf returns the node's name in an initiator name. It returns any other client unchanged.
+func NodeOf(client string) string {
+	_, rest, isInitiator := strings.Cut(client, ":node:")
+	if !isInitiator {
+		return client
+	}
+	node, _, _ := strings.Cut(rest, ":")
+	return node
 }
 
 // WantOpened checks the result of Opened.

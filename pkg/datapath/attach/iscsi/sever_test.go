@@ -1,9 +1,12 @@
 package iscsi
 
 import (
+	"errors"
 	"io"
+	"strings"
 	"testing"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
 )
 
@@ -33,5 +36,23 @@ func TestDetachRemovesOnlyItsOwnEmptyMap(t *testing.T) {
 	}
 	if len(w.calls("multipath -f own")) != 1 || len(w.calls("multipath -f other")) != 0 {
 		t.Errorf("the calls were\n%s", w.get("calls"))
+	}
+}
+
+// A map that multipathd has built over a single path would send the writes of its old users through the new session.
+func TestNoLoginWhileTheMapOfAnEarlierSessionIsMounted(t *testing.T) {
+	w := newWorld(t)
+	a := w.attacher(io.Discard)
+	w.mkdir("sys/block/" + w.dm(3, "own", "mpath-36001405"+testSerial[:25]) + "/slaves")
+	mounted(a, mount.Info{Target: "/g", FSType: "ext4", Major: 253, Minor: 3})
+	if _, err := a.Attach(ctx, testTarget(), nil); !errors.Is(err, fault.Unavailable) || len(w.calls("--login")) > 0 {
+		t.Fatalf("got error %v after\n%s", err, w.get("calls"))
+	}
+	mounted(a)
+	if _, err := a.Attach(ctx, testTarget(), nil); err != nil {
+		t.Fatal(err)
+	}
+	if before, _, _ := strings.Cut(w.get("calls"), "--login"); !strings.Contains(before, "multipath -f own") {
+		t.Errorf("the unused map was not removed before the login:\n%s", w.get("calls"))
 	}
 }

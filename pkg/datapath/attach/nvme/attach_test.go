@@ -137,7 +137,7 @@ func TestOrphansAreOnlyThisNodes(t *testing.T) {
 	w := newWorld(t, portalA)
 	w.attach(nil)
 	clear(w.guards)
-	other := Names{testConfig().Names.Scheme, "other"}.Target("f" + serial[1:])
+	other := Names{testConfig().Names.Scheme, "other"}.Target("f"+serial[1:], publication)
 	w.write("class/nvme-subsystem/nvme-subsys9", "subsysnqn", other.NQN)
 	must(t, w.Reload(guardName(other), mapper.Table{}))
 	want := []attach.Attachment{{Target: testConfig().Names.Target(serial, publication), Server: "127.0.0.1", Sessions: 1}}

@@ -69,13 +69,18 @@ func openFileError(addr netip.Addr, file string) error {
 
 // eachClientOf visits the clients that have state on the filesystem at dir. client is a directory in /proc.
 func (r *Releaser) eachClientOf(dir string, visit func(client string, addr netip.Addr, file string) error) error {
-	var st unix.Stat_t
-	if err := unix.Stat(dir, &st); err != nil {
-		return &os.PathError{Op: "stat", Path: dir, Err: err}
-	}
 	clients, err := filepath.Glob(filepath.Join(r.proc, "fs/nfsd/clients/*"))
 	if err != nil {
 		return err
+	}
+	return visitClients(clients, dir, visit)
+}
+
+// visitClients skips the clients without state on the filesystem at dir.
+func visitClients(clients []string, dir string, visit func(client string, addr netip.Addr, file string) error) error {
+	var st unix.Stat_t
+	if err := unix.Stat(dir, &st); err != nil {
+		return &os.PathError{Op: "stat", Path: dir, Err: err}
 	}
 	var errs []error
 	for _, client := range clients {

@@ -27,6 +27,8 @@ type job struct {
 	err  error
 }
 
+func (j *job) leavesNoClient() bool { return len(j.add)+len(j.keep) == 0 }
+
 // commit queues a job and waits until mountd's table and the kernel's caches reflect it.
 // Concurrent jobs form a batch, which rewrites the table once.
 func (e *Exporter) commit(ctx context.Context, j *job) error {

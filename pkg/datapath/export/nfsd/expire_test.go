@@ -25,7 +25,7 @@ func newCacheFiles(w *world) cacheFiles {
 // reset sets the listings and forgets earlier writes.
 func (k cacheFiles) reset(handles, exports string) {
 	for name, text := range map[string]string{
-		"auth.unix.ip/flush": "1\n", "nfsd.fh/flush": "1\n", "nfsd.export/flush": "1\n", "nfsd.export/channel": "",
+		"auth.unix.ip/flush": "1\n", "nfsd.fh/flush": "1\n", "nfsd.export/flush": "1\n", "nfsd.export/channel": "", "nfsd.fh/channel": "",
 		"nfsd.fh/content": "#domain fsidtype fsid [path]\n" + handles, "nfsd.export/content": "#path domain(flags)\n" + exports,
 	} {
 		path := filepath.Join(k.dir, name)
@@ -114,4 +114,30 @@ func TestFailedFlushIsRepeated(t *testing.T) {
 	k.reset("", "")
 	w.works(w.Remove(t.Context(), uuidA))
 	equal(w, "exports flushed", k.flushed("nfsd.export"), true)
+}
+
+func TestEarlierHandlesLeaveTheKernelsCache(t *testing.T) {
+	const earlier, current = "11111111111111111111111111111111", "22222222222222222222222222222222"
+	for name, c := range map[string]struct {
+		handles, expired string
+		flush            bool
+	}{
+		// The listing never changes, so the exporter also flushes after it has expired an entry.
+		"earlier handle":           {handles: "192.0.2.1 6 0x" + earlier + " /tank/csi/1\n", expired: `192.0.2.1 6 \x` + earlier + " 1", flush: true},
+		"handle under a host name": {handles: "worker 6 0x" + earlier + " /tank/csi/1\n", flush: true},
+		"current handle":           {handles: "192.0.2.1 6 0x" + current + " /tank/csi/1\n"},
+		"another volume":           {handles: "192.0.2.1 6 0x" + earlier + " /tank/csi/10\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := fakeWorld(t)
+			k := newCacheFiles(w)
+			v := w.volume(uuidA, "192.0.2.1")
+			v.Source, v.Grants[0].FilesystemID = "/tank/csi/1", current
+			w.works(w.Ensure(t.Context(), w.volume(uuidA)))
+			k.reset(c.handles, "")
+			w.works(w.Ensure(t.Context(), v))
+			equal(w, "answer", k.text("nfsd.fh/channel"), c.expired)
+			equal(w, "handles flushed", k.flushed("nfsd.fh"), c.flush)
+		})
+	}
 }

@@ -207,7 +207,9 @@ var repairRules = []rule{
 	{"a filesystem ID survives a reload of the exports", func(w *world) {
 		v := w.volume(uuidA, "192.0.2.1")
 		w.works(w.Ensure(w.Context(), v))
-		v.FilesystemID = "12345678123456780000000000000000"
+		for i := range v.Grants {
+			v.Grants[i].FilesystemID = "12345678123456780000000000000000"
+		}
 		w.works(w.Ensure(w.Context(), v))
 		w.must(w.host.ByHand("-r"))
 		equal(w, "fsid", strings.Contains(w.table(v.Source)["192.0.2.1"], ",fsid=12345678-1234-5678-0000-000000000000,"), true)
