@@ -7,6 +7,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/datapath/attach"
 	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -55,7 +56,8 @@ func (s *Service) severEnded(ctx context.Context, stage *stageOp) error {
 	records, err := s.records.ListStages(stage.VolumeID)
 	for _, r := range records {
 		if r.IsEndedBy(stage.Target.Publication) {
-			err = errors.Join(err, s.Staged().Sever(ctx, r))
+			spec := op.Spec{What: "disconnect", Group: "disconnects from " + serverOf(r.Target), Subject: r.VolumeID, Timeout: operationTimeout}
+			err = errors.Join(err, s.operations.Do(ctx, spec, func(ctx context.Context) error { return s.Staged().Sever(ctx, r) }))
 		}
 	}
 	return err

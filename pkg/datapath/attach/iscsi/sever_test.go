@@ -42,6 +42,7 @@ func TestDetachRemovesOnlyItsOwnEmptyMap(t *testing.T) {
 // A map that multipathd has built over a single path would send the writes of its old users through the new session.
 func TestNoLoginWhileTheMapOfAnEarlierSessionIsMounted(t *testing.T) {
 	w := newWorld(t)
+	w.serve(map[string]server{testPortal: open()})
 	a := w.attacher(io.Discard)
 	w.mkdir("sys/block/" + w.dm(3, "own", "mpath-36001405"+testSerial[:25]) + "/slaves")
 	mounted(a, mount.Info{Target: "/g", FSType: "ext4", Major: 253, Minor: 3})
