@@ -27,8 +27,6 @@ type job struct {
 	err  error
 }
 
-func (j *job) leavesNoClient() bool { return len(j.add)+len(j.keep) == 0 }
-
 // commit queues a job and waits until mountd's table and the kernel's caches reflect it.
 // Concurrent jobs form a batch, which rewrites the table once.
 func (e *Exporter) commit(ctx context.Context, j *job) error {
@@ -87,11 +85,9 @@ func (e *Exporter) runBatch(jobs []*job) error {
 		return err
 	}
 	// A client's earlier handles must be gone before mountd's table admits that client again.
-	if slices.ContainsFunc(jobs, func(j *job) bool { return len(j.add) > 0 }) {
-		if err := e.expireHandles(jobs); err != nil {
-			if err := e.flushAfter(ctx, err); err != nil {
-				return err
-			}
+	if cause := e.expireHandles(jobs); cause != nil {
+		if err := e.flushAfter(ctx, cause); err != nil {
+			return err
 		}
 	}
 	newClient, err := editTables(ctx, e.settings.recent(), jobs)

@@ -47,11 +47,8 @@ func (e *Exporter) expire(ctx context.Context, jobs []*job) error {
 	if i := slices.IndexFunc(entries, func(c cacheEntry) bool { return c.valid && slices.ContainsFunc(jobs, c.isOutdatedBy) }); i >= 0 {
 		return fmt.Errorf("the kernel still grants %s to %s", entries[i].path, entries[i].domain)
 	}
-	// The sweep below removes the handles of a volume that loses its last client.
-	if exported := slices.DeleteFunc(slices.Clone(jobs), (*job).leavesNoClient); len(exported) > 0 {
-		if err := e.expireHandles(exported); err != nil {
-			return err
-		}
+	if err := e.expireHandles(jobs); err != nil { // mountd can have repeated an answer from its earlier table
+		return err
 	}
 	if slices.ContainsFunc(entries, func(c cacheEntry) bool { return slices.ContainsFunc(jobs, c.holdsUnexported) }) {
 		return e.sweepSoon(ctx)
@@ -93,7 +90,7 @@ func (c cacheEntry) isOutdatedBy(j *job) bool {
 // holdsUnexported reports whether the entry keeps a filesystem busy whose last client the job
 // removes. An idle client has only an entry in the handle cache, because those never expire.
 func (c cacheEntry) holdsUnexported(j *job) bool {
-	return len(j.drop) > 0 && j.leavesNoClient() && isAtOrBelow(c.path, j.source)
+	return len(j.drop) > 0 && len(j.add)+len(j.keep) == 0 && isAtOrBelow(c.path, j.source)
 }
 
 // needsFlush reports whether the job makes the entry stale while running requests may need it.

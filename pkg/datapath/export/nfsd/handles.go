@@ -14,9 +14,13 @@ import (
 // maxHandlePasses allows for answers that mountd was still writing when its table changed.
 const maxHandlePasses = 4
 
-// expireHandles removes the kernel's answers for the file handles that the jobs revoke. If it fails, the caller
-// must flush the caches.
+// expireHandles removes the kernel's answers for the outdated file handles of the volumes that get a client. If it
+// fails, the caller must flush the caches.
 func (e *Exporter) expireHandles(jobs []*job) error {
+	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return len(j.add) == 0 })
+	if len(jobs) == 0 {
+		return nil
+	}
 	// Only two clean readings in a row count, because a listing can skip an entry while the cache changes.
 	wasClean := false
 	for range maxHandlePasses {
@@ -47,7 +51,7 @@ func (e *Exporter) expireHandles(jobs []*job) error {
 
 // isHandleRevokedBy reports whether the entry leads to the job's volume, although its client gets other handles or none.
 func (c cacheEntry) isHandleRevokedBy(j *job) bool {
-	if !c.handle || !c.valid || j.source == "" || !isAtOrBelow(c.path, j.source) {
+	if !c.handle || !c.valid || !isAtOrBelow(c.path, j.source) {
 		return false
 	}
 	addr, isAddress := c.address()
