@@ -28,21 +28,22 @@ func TestDatasetStaysAndIdentityChanges(t *testing.T) {
 		}
 		h.begin()
 		guid, uuid, seen := h.Property(dataset("pvc-1"), "guid"), h.candidate().UUID, identity("pvc-1")
-		wantNew := func(name, from string) []string {
+		wantNew := func(name, from string) {
 			h.rebind(name, from)
 			parts := identity(name)
 			if len(parts) != map[string]int{nfs: 1, iscsi: 3}[h.protocol] || slices.ContainsFunc(parts, func(p string) bool { return slices.Contains(seen, p) }) {
 				t.Errorf("%s has %q after %q", name, parts, seen)
 			}
 			seen = append(seen, parts...)
-			return parts
 		}
 		wantNew("pvc-2", fromPool)
 		h.DeleteAll("pvc-2")
-		last := wantNew("pvc-3", fromTrash)
+		wantNew("pvc-3", fromTrash)
+		stored := func() string { return fmt.Sprint(h.OwnProperties("pvc-3", volume.PropGeneration, volume.PropFilesystemID)) }
+		last := stored()
 		h.restart()
 		h.rebind("pvc-3", fromTrash)
-		wantEqual(t, "the identity after a retry", fmt.Sprint(identity("pvc-3")), fmt.Sprint(last))
+		wantEqual(t, "the identity after a retry", stored(), last)
 		h.DeleteAll("pvc-1", "pvc-2")
 		wantEqual(t, "the GUID", h.Property(dataset("pvc-3"), "guid"), guid)
 		wantEqual(t, "the UUID", h.candidate().UUID, uuid)

@@ -89,7 +89,7 @@ func TestFailoverWithSharedDisks(t *testing.T) {
 
 // holderLost cuts the power of the active host, and removes a node on the survivor. The other host must learn of that.
 func (c *cluster) holderLost() {
-	const access = "find /sys/kernel/config/target/iscsi -path '*/acls/*stolen' | grep ."
+	const access = "find /sys/kernel/config/target/iscsi -path '*/acls/*:stolen:*' | grep ."
 	c.activateFirst()
 	w := c.JoinWorker(c.First, c.Node, "stolen")
 	w.Sh(w.Tarn("directory"))
