@@ -99,7 +99,7 @@ func TestStreamsKeepTheirSnapshotsFromExpiring(t *testing.T) {
 }
 
 // poseAsOlder puts a relay before the daemon until its next start. Like version 0.3.0, the relay lacks
-// the fields keepsScheduled and passwords, and the call describe.
+// the fields keepsScheduled, knowsPublicationIDs and passwords, and the call describe.
 func (h *host) poseAsOlder() {
 	files, err := certs.Open(h.certs, quiet.Logger())
 	h.must(err)
@@ -108,6 +108,7 @@ func (h *host) poseAsOlder() {
 	for _, m := range []peer.Method[json.RawMessage, json.RawMessage]{"v1/state", "v1/join", "v1/inspect", "v1/prepare", "v1/stream", "v1/commit"} {
 		m.Handle(relay, func(ctx context.Context, c peer.Call[json.RawMessage]) (json.RawMessage, error) {
 			answer, err := m.Call(ctx, daemon, bytes.ReplaceAll(c.Request, []byte(`"passwords"`), []byte(`"unknown"`)), c.Data)
+			answer = bytes.ReplaceAll(answer, []byte("knowsPublicationIDs"), []byte("missing"))
 			return bytes.ReplaceAll(answer, []byte("keepsScheduled"), []byte("unknown")), err
 		})
 	}
@@ -134,6 +135,14 @@ func TestAnOlderStandbyGetsScheduledSnapshotsOnlyAfterItsUpgrade(t *testing.T) {
 	a.must(a.pool.Sync(t.Context()))
 	a.wantStreams(0, 2, 0)
 	b.wantData(hourly("share", 2), "2")
+}
+
+func TestNoMigrationToAHostThatWouldShutTheNodesOut(t *testing.T) {
+	a, b := newFakeHosts(t)
+	b.poseAsOlder()
+	a.create("share")
+	a.set("share", `tarn:node.node-1={"node":"node-1@192.0.2.2","id":1}`)
+	wantError(t, a.migrate(t.Context(), time.Hour), "would shut out the nodes")
 }
 
 // interruptBackup leaves everything that a backup and a restore of the volume "disk" create.

@@ -72,7 +72,7 @@ func (p *Pool) survey(ctx context.Context, l local, host netip.AddrPort) (Survey
 			s.Obstacles = append(s.Obstacles, "the target would run no schedules or backups: upgrade Tarn there, or turn them off with `tarn protect`")
 		}
 	}
-	if err == nil && !target.State.KnowsPublicationIDs && slices.ContainsFunc(volumes, hasPublicationIDs) {
+	if !target.State.KnowsPublicationIDs && slices.ContainsFunc(volumes, hasPublicationIDs) {
 		s.Obstacles = append(s.Obstacles, "the target would shut out the nodes of this version's attachments: upgrade Tarn there")
 	}
 	if err != nil {
@@ -88,7 +88,9 @@ func (p *Pool) survey(ctx context.Context, l local, host netip.AddrPort) (Survey
 	return s, ctx.Err()
 }
 
-func hasPublicationIDs(r *record.Volume) bool { return r.LastPublication() > 0 }
+func hasPublicationIDs(r *record.Volume) bool {
+	return slices.ContainsFunc(r.NetworkNodes(), func(node string) bool { return r.Publications[node].ID > 0 })
+}
 
 func (p *Pool) volumeObstacles(volumes manifest.Tree, availableBytes int64) (list []string) {
 	var encrypted []string
