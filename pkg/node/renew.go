@@ -103,7 +103,7 @@ func (s *Service) useLatestPublication(stage *stageOp) error {
 	records, err := s.records.ListStages(stage.VolumeID)
 	for _, r := range records {
 		if r.IsSameVolume(&stage.Stage) && stage.IsEndedBy(r.Target.Publication) {
-			stage.Target.Publication, stage.Target.Initiator, stage.Target.NQN = r.Target.Publication, r.Target.Initiator, r.Target.NQN
+			stage.Target = stage.Target.WithPublicationOf(r.Target)
 		}
 	}
 	return err

@@ -51,6 +51,19 @@ func (t Target) IsLocal() bool { return t.Dataset != "" }
 // IQN or NQN, or the serial for other protocols. A filesystem has no attachment, so its key is "".
 func (t Target) Key() string { return cmp.Or(t.IQN, t.NQN, t.Serial) }
 
+// IsSameVolume reports whether two targets lead to the same disk or export, whatever their addresses and publications.
+func (t Target) IsSameVolume(other Target) bool {
+	isSameFilesystem := t.Share == other.Share && t.Dataset == other.Dataset
+	isSameDisk := t.IQN == other.IQN && t.LUN == other.LUN && t.Serial == other.Serial
+	return isSameFilesystem && isSameDisk
+}
+
+// WithPublicationOf returns the target with the identity that another target of the same volume has.
+func (t Target) WithPublicationOf(other Target) Target {
+	t.Publication, t.Initiator, t.NQN = other.Publication, other.Initiator, other.NQN
+	return t
+}
+
 // Device is an attached volume.
 type Device struct {
 	// Path is the mount source: HOST:/share or the path of a block device.

@@ -75,8 +75,7 @@ func (r *Stage) IsBlock() bool { return r.Type == volume.Block.String() }
 // IsSameVolume reports whether the two records refer to the same disk or export. It ignores
 // the publication, and the portal and server addresses, because a volume's address can change.
 func (r *Stage) IsSameVolume(other *Stage) bool {
-	return r.Protocol == other.Protocol && r.Target.Share == other.Target.Share && r.Target.Dataset == other.Target.Dataset &&
-		r.Target.IQN == other.Target.IQN && r.Target.LUN == other.Target.LUN && r.Target.Serial == other.Target.Serial
+	return r.Protocol == other.Protocol && r.Target.IsSameVolume(other.Target)
 }
 
 // ConflictingField returns the name of the first field in which two stage records conflict, or

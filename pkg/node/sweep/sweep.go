@@ -183,7 +183,7 @@ func (s *Sweeper) removeOrphan(all context.Context, o orphan) {
 		if len(gone) > 0 {
 			s.counters.addRemoved()
 			s.cfg.Log.WithFields(logrus.Fields{"target": o.Target.Key(), "removed": gone}).
-				Warn("removed an orphaned iSCSI session or node record")
+				Warn("removed an orphaned session or its leftovers")
 		}
 		return err
 	})
@@ -191,7 +191,7 @@ func (s *Sweeper) removeOrphan(all context.Context, o orphan) {
 	case err == nil, errors.Is(err, fault.Busy), all.Err() != nil:
 		return
 	case s.orphanErrors.Changed(o.Target.Key(), fmt.Sprint(fault.Kind(err))):
-		s.cfg.Log.WithError(err).WithField("target", o.Target.Key()).Warn("cannot remove an orphaned iSCSI session or node record")
+		s.cfg.Log.WithError(err).WithField("target", o.Target.Key()).Warn("cannot remove an orphaned session or its leftovers")
 	}
 }
 

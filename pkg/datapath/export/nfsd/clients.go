@@ -27,18 +27,21 @@ func (r *Releaser) dropClientState(dir string, alive []netip.Addr) error {
 		return err
 	}
 	return r.eachClientOf(dir, func(client string, addr netip.Addr, file string) error {
-		hasUnknownClients := slices.Contains(alive, netip.IPv4Unspecified())
-		mayUseOthers := slices.Contains(alive, addr) || (hasUnknownClients && usesSeveralFilesystems(client))
-		if mayUseOthers && !hasLapsed(client) {
-			return openFileError(addr, file)
+		mayHaveExports := slices.Contains(alive, addr) || slices.Contains(alive, netip.IPv4Unspecified())
+		if mayHaveExports && usesSeveralFilesystems(client) && !hasLapsed(client) {
+			return fmt.Errorf("%w, or, if it has ended, all pods there with NFS volumes of this host", openFileError(addr, file))
 		}
-		// Expiring drops the client's state on all volumes. That is safe, because no volume is
-		// published to this client, or its lease has ended.
-		if err := control(filepath.Join(client, "ctl"), "expire\n"); err != nil && !isGone(err) {
-			return fmt.Errorf("cannot expire NFS client %s, which still uses the file %q: %w", addr, file, err)
-		}
-		return nil
+		// That is safe, because the client has no state on a volume that is published to it, or its lease has ended.
+		return expireClient(client, addr)
 	})
+}
+
+// expireClient drops a client's state on all volumes. client is a directory in /proc.
+func expireClient(client string, addr netip.Addr) error {
+	if err := control(filepath.Join(client, "ctl"), "expire\n"); err != nil && !isGone(err) {
+		return fmt.Errorf("cannot expire NFS client %s: %w", addr, err)
+	}
+	return nil
 }
 
 // CheckIdle fails if an NFSv4 client with a lease has a file open on the filesystem at dir. It changes nothing.

@@ -18,8 +18,8 @@ func NewReleaser() *Releaser { return &Releaser{caches{HostPaths.Proc}} }
 
 // ReleaseFilesystem drops the NFS client state and export cache entries that prevent dir
 // from being unmounted. If dir is "", the filesystem is not mounted and nothing is done. The
-// `alive` argument lists clients that must not be expired, because they might be using other
-// volumes. With 0.0.0.0 in that list, the same goes for each client that has state on another filesystem.
+// `alive` argument lists the clients that might be using other volumes, and 0.0.0.0 stands for all clients. They are
+// not expired while they have a lease and state on another filesystem.
 //
 // The error says what is still using the filesystem. It is fault.Unavailable if the export
 // cache is the only obstacle.

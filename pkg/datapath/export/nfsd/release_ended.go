@@ -3,7 +3,7 @@ package nfsd
 import (
 	"context"
 	"errors"
-	"fmt"
+	"maps"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -14,28 +14,36 @@ import (
 
 var _ export.LockKeeper = (*Exporter)(nil)
 
-// ReleaseEnded implements export.LockKeeper. A node cannot release a lock through a stale file handle. Its new mount
-// would renew the lease, so the old pod's lock would block the new pod for ever.
+// ReleaseEnded implements export.LockKeeper. A node cannot close a file or release a lock through a stale file handle.
+// Its new mount would renew the lease, so the old pod's lock would block the new pod for ever.
 func (e *Exporter) ReleaseEnded(_ context.Context, v export.Volume, c export.Client) error {
-	if id, err := FilesystemID(v.Source); id == "" {
-		return err // a filesystem that is not mounted has no locks
-	}
 	r := &Releaser{e.caches}
-	needsUnlock := !strings.HasPrefix(parseMountOptions(c.MountOptions).version, "4") // the server does not list the locks of NFS 3
-	err := r.eachClientAt(c.Node.Addresses, v.Source, func(client string, addr netip.Addr, _ string) error {
-		mayHaveOthers, err := e.exportsAnythingTo(addr)
-		if err != nil {
-			return err
+	clients, err := r.clientsAt(c.Node.Addresses)
+	if err != nil {
+		return err
+	}
+	hasOtherExports, err := e.exportsAnythingTo(c.Node.Addresses)
+	if err != nil {
+		return err
+	}
+	if !hasOtherExports { // a lost node, whose state on all its former volumes would return with the lease
+		for client, addr := range clients {
+			if hasLapsed(client) {
+				err = errors.Join(err, expireClient(client, addr))
+			}
 		}
-		if mayHaveOthers && usesSeveralFilesystems(client) {
+	}
+	if id, statErr := FilesystemID(v.Source); id == "" {
+		return errors.Join(err, statErr) // a filesystem that is not mounted has no locks
+	}
+	needsUnlock := !strings.HasPrefix(parseMountOptions(c.MountOptions).version, "4") // the server does not list the locks of NFS 3
+	err = errors.Join(err, visitClients(slices.Collect(maps.Keys(clients)), v.Source, func(client string, addr netip.Addr, _ string) error {
+		if hasOtherExports && usesSeveralFilesystems(client) {
 			needsUnlock = true
 			return nil
 		}
-		if err := control(filepath.Join(client, "ctl"), "expire\n"); err != nil && !isGone(err) {
-			return fmt.Errorf("cannot expire NFS client %s: %w", addr, err)
-		}
-		return nil
-	})
+		return expireClient(client, addr)
+	}))
 	if hasOtherNodes := len(v.Grants) > 0; needsUnlock && !hasOtherNodes {
 		err = errors.Join(err, r.unlock(v.Source))
 	}
@@ -43,11 +51,11 @@ func (e *Exporter) ReleaseEnded(_ context.Context, v export.Volume, c export.Cli
 }
 
 // exportsAnythingTo includes the exports of other programs.
-func (e *Exporter) exportsAnythingTo(addr netip.Addr) (bool, error) {
+func (e *Exporter) exportsAnythingTo(addresses []netip.Addr) (bool, error) {
 	table, err := e.table()
 	for _, hosts := range table {
 		for host := range hosts {
-			if mayInclude(host, []netip.Addr{addr}) {
+			if mayInclude(host, addresses) {
 				return true, nil
 			}
 		}
@@ -55,14 +63,21 @@ func (e *Exporter) exportsAnythingTo(addr netip.Addr) (bool, error) {
 	return false, err
 }
 
-// eachClientAt is like eachClientOf, but reads the state only of the clients at the given addresses.
-func (r *Releaser) eachClientAt(addresses []netip.Addr, dir string, visit func(client string, addr netip.Addr, file string) error) error {
-	clients, err := filepath.Glob(filepath.Join(r.proc, "fs/nfsd/clients/*"))
+// clientsAt returns the NFSv4 clients that have one of the addresses, by their directory in /proc.
+func (r *Releaser) clientsAt(addresses []netip.Addr) (map[string]netip.Addr, error) {
+	all, err := filepath.Glob(filepath.Join(r.proc, "fs/nfsd/clients/*"))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return visitClients(slices.DeleteFunc(clients, func(client string) bool {
+	found := map[string]netip.Addr{}
+	for _, client := range all {
 		addr, err := clientAddress(filepath.Join(client, "info"))
-		return err == nil && !slices.Contains(addresses, addr)
-	}), dir, visit)
+		if err != nil && !isGone(err) {
+			return nil, err
+		}
+		if slices.Contains(addresses, addr) {
+			found[client] = addr
+		}
+	}
+	return found, nil
 }

@@ -108,6 +108,14 @@ func TestGuestStateOfADeadClientIsEnded(t *testing.T) {
 	defer f.Close()
 	_, err = io.ReadAll(f)
 	g.must(err)
+	otherDataset, otherDir, otherMountpoint := g.exported("kept")
+	other, err := os.Create(filepath.Join(otherMountpoint, "open"))
+	g.must(err)
+	defer func() {
+		g.must(other.Close(), unix.Unmount(otherMountpoint, 0))
+		g.unexport(otherDir)
+		g.must(g.ReleaseFilesystem(t.Context(), otherDir, nil), g.zfs.Unmount(t.Context(), otherDir), g.zfs.Destroy(t.Context(), otherDataset))
+	}()
 	g.unexport(dir)
 	g.busy(g.zfs.Unmount(t.Context(), dir))
 

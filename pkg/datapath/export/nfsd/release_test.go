@@ -13,6 +13,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/datapath/export"
+	"github.com/tarn-csi/tarn/pkg/volume"
+
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
 	"github.com/tarn-csi/tarn/test/poll"
 )
@@ -268,5 +272,58 @@ func TestUnlockAcceptsOnlyEINVAL(t *testing.T) {
 		if err := h.ReleaseFilesystem(t.Context(), t.TempDir(), nil); (err == nil) != ok {
 			t.Errorf("%s: %v", file, err)
 		}
+	}
+}
+
+// A node cannot close the files of an ended publication, and its other mounts renew its lease.
+func TestClientWithoutOtherStateIsExpiredAlthoughItsAddressIsInUse(t *testing.T) {
+	h, dir := newHost(t), t.TempDir()
+	ctl := h.client("1", "127.0.0.1:754", dir)
+	path := filepath.Join(filepath.Dir(ctl), "states")
+	first, _, _ := strings.Cut(h.read(path), "\n")
+	h.write(path, first+"\n")
+	if err := h.dropClientState(dir, []netip.Addr{netip.MustParseAddr("127.0.0.1")}); err != nil || h.read(ctl) != "expire\n" {
+		t.Errorf("got %v and the command %q", err, h.read(ctl))
+	}
+}
+
+func TestANewPublicationReleasesOnlyEndedState(t *testing.T) {
+	const node, volumeDir = "192.0.2.1", "/proc" // any mount point will do
+	for name, c := range map[string]struct {
+		address, stateOn, exportedTo string
+		hasLapsed, isShared          bool
+		wantsExpiry, wantsUnlock     bool
+	}{
+		"a node without other volumes":    {address: node, stateOn: volumeDir, wantsExpiry: true},
+		"a node with another volume":      {address: node, stateOn: volumeDir, exportedTo: node, wantsUnlock: true},
+		"a share for the node's network":  {address: node, stateOn: volumeDir, exportedTo: "192.0.2.0/24", wantsUnlock: true},
+		"a volume that others have too":   {address: node, stateOn: volumeDir, exportedTo: node, isShared: true},
+		"another node":                    {address: "192.0.2.2", stateOn: volumeDir, hasLapsed: true},
+		"a lost node with former volumes": {address: node, stateOn: "/", hasLapsed: true, wantsExpiry: true},
+		"a lost node with another volume": {address: node, stateOn: "/", hasLapsed: true, exportedTo: node},
+		"a node that reclaims its state":  {address: node, stateOn: "/"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			paths := PathsBelow(t.TempDir())
+			h := host{t, &Releaser{caches{paths.Proc}}}
+			ctl, unlock := h.client("1", c.address+":754", c.stateOn), filepath.Join(h.proc, "fs/nfsd/unlock_filesystem")
+			h.write(unlock, "")
+			if c.hasLapsed {
+				path := filepath.Join(filepath.Dir(ctl), "info")
+				h.write(path, strings.Replace(h.read(path), "confirmed", "courtesy", 1))
+			}
+			if c.exportedTo != "" {
+				h.write(paths.Etab, "/other\t"+c.exportedTo+"(rw)\n")
+			}
+			v := export.Volume{Source: volumeDir}
+			if c.isShared {
+				v.Grants = []export.Grant{{Node: "other"}}
+			}
+			client := export.Client{Node: volume.NodeID{Addresses: []netip.Addr{netip.MustParseAddr(node)}}}
+			err := New(nil, paths, "main", quiet.Logger()).ReleaseEnded(t.Context(), v, client)
+			if isExpired, isUnlocked := h.read(ctl) != "", h.read(unlock) != ""; err != nil || isExpired != c.wantsExpiry || isUnlocked != c.wantsUnlock {
+				t.Errorf("expired: %t, unlocked: %t, error: %v", isExpired, isUnlocked, err)
+			}
+		})
 	}
 }

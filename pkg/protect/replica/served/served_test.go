@@ -104,8 +104,12 @@ func TestWithdrawNeedsNoNodes(t *testing.T) {
 	h.WantOpened()
 }
 
+// Only a publication without an ID has the file handles of its filesystem.
 func TestEachFilesystemHasItsOwnID(t *testing.T) {
 	h := newHost(t)
+	h.Publisher().WaitForUpgrade(func() bool { return false })
+	older, err := record.Publication{NodeID: rig.NodeA, Mode: volume.SingleNodeWriter, Type: volume.Mount}.Setting("worker-a")
+	rig.Must(t, errors.Join(err, h.ZFS().Set(t.Context(), rig.Parent+"/share", older), h.ZFS().Inherit(t.Context(), rig.Parent+"/share", volume.PropLastPublication)))
 	h.MustPublish(rig.To(h.ShareVolume, rig.NodeA))
 	if ids := h.exportedIDs(); len(ids) > 0 {
 		t.Fatalf("a mounted volume has got the new ID %s", ids)
