@@ -98,7 +98,7 @@ var ownPieces = []piece{
 		"GuestKeysAreUsedOrRefused").on("trixie"),
 	long("nvme-keys", "pkg/datapath/export/nvmet", "GuestAuthentication").on("trixie"),
 	long("iscsi-paths", "pkg/datapath/attach/iscsi", "GuestSessionOutlastsRefusals GuestSessionFollowsUnderMultipath GuestPathsOutlastEachLink GuestPathsGrowRightAfterAnOutage "+
-		"GuestPathsWaitForTheOutage GuestPathsFollowTheirPool GuestPathsStayReadOnlyAndLeaveOtherDisks GuestPathsNameTheBlacklist GuestCallsRightAfterACutAreShort"),
+		"GuestPathsWaitForTheOutage GuestPathsFollowTheirPool GuestPathsStayReadOnlyAndLeaveOtherDisks GuestPathsNameTheBlacklist GuestCallsRightAfterACutAreShort GuestAnOldMapWouldReachTheNextSession"),
 	whole("multipath-migration", "multipath SCENARIOS=Migration", "TestMultipathInAMigration", "There BackOnOneLink Records").in(pathTests),
 	whole("multipath-failover", "multipath SCENARIOS=Failover", "TestMultipathInAFailover", "PlannedMove PowerLoss Records").in(pathTests).alone(),
 

@@ -215,3 +215,21 @@ func TestGuestCallsRightAfterACutAreShort(t *testing.T) {
 	afterCut("a repeated attach", d.attach)
 	afterCut("a detach", func() { d.check(d.node.Detach(t.Context(), d.published)) })
 }
+
+// The kernel cannot keep the users of a map from a later session, which is why a new publication waits for them.
+func TestGuestAnOldMapWouldReachTheNextSession(t *testing.T) {
+	withMultipathd(t, "")
+	d := newPathDisk(t)
+	d.attach()
+	old := d.open()
+	d.check(d.node.Sever(t.Context(), d.published))
+	if _, err := d.node.Attach(guestContext(t), d.published, &mutual); err == nil || d.verifyOnce(old) == nil {
+		t.Fatalf("the old map works again after an attach that has returned %v", err)
+	}
+
+	portals, err := checkTarget(d.published)
+	d.check(err)
+	_, err = guestAttacher(io.Discard).connectPaths(guestContext(t), d.published, portals, &mutual)
+	d.check(err)
+	testpoll.Within(testpoll.DefaultLimit).Every(time.Second).Retry(t, "a write through the old map", func() error { return d.verifyOnce(old) })
+}
