@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/sirupsen/logrus"
 
@@ -24,6 +25,9 @@ func publicationIn(publishContext map[string]string) volume.PublicationID {
 
 // hasEnded reports whether the mount at a target path is from another publication than the current stage.
 func hasEnded(p *stagerecord.Publish, staged *stagerecord.Stage) bool {
+	if staged.Kind() == volume.Filesystem && p.Publication == 0 {
+		return false // version 0.6.0 mounts the filesystem of a publication with an ID, but does not record that ID
+	}
 	return !staged.Target.IsLocal() && p.Publication != staged.Target.Publication
 }
 
@@ -47,7 +51,11 @@ func (s *Service) renewStage(ctx context.Context, req *PublishRequest) error {
 		return err
 	}
 	stage.IsRenewing = true
-	return s.lockAndStage(ctx, stage)
+	err = s.lockAndStage(ctx, stage)
+	if usesKeptSecret := stage.chap == volume.CHAPSecrets && len(req.Secrets) == 0; usesKeptSecret && errors.Is(err, fault.Precondition) {
+		return fmt.Errorf("%w; if the CHAP secret has changed, %s", err, restageAdvice)
+	}
+	return err
 }
 
 // severEnded fails the waiting I/O of the volume's earlier publications. It takes no lock, because a call that holds the

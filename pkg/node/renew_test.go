@@ -55,6 +55,7 @@ func TestALaterPublicationGetsAFreshMount(t *testing.T) {
 				e := newEnv(t)
 				v := volumes[kind](e)
 				v.cap.Mode = volume.SingleNodeSingleWriter
+				v.republish(1)
 				old, fresh := v.startPod("old"), e.path("fresh")
 				v.republish(2)
 				if isStaged {
@@ -78,6 +79,20 @@ func TestALaterPublicationGetsAFreshMount(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Version 0.6.0 mounts the NFS volume of an upgraded host, but ignores the publication's ID.
+func TestAnNFSMountWithoutARecordedIDStaysHealthy(t *testing.T) {
+	e := newEnv(t)
+	v := e.nfs("files")
+	first := v.startPod("first")
+	v.context[volume.KeyPublication] = "1"
+	second := v.startPod("second")
+	v.wantPublished(first, false)
+	if conditions, err := e.s.VolumeHealth(t.Context(), HealthRequest{VolumeID: v.id, PublishPath: first}); len(conditions) > 0 || err != nil {
+		t.Errorf("the first pod's health is %v, %v", conditions, err)
+	}
+	v.endPods(first, second)
 }
 
 func TestARawDiskWaitsForItsEarlierPods(t *testing.T) {
@@ -168,8 +183,13 @@ func TestARenewalUsesTheSecretsOfTheStage(t *testing.T) {
 	must(t, e.publish(v.publishRequest(e.path("pod"))))
 	v.wantInitiator(2)
 
-	must(t, os.RemoveAll(store.Dir)) // version 0.6.0 has kept none
 	v.republish(3)
+	password := v.lun.Password
+	v.lun.Password = "changed"
+	wantKind(t, e.publish(v.publishRequest(e.path("pod"))), fault.Precondition, "restart the kubelet")
+	v.lun.Password = password
+
+	must(t, os.RemoveAll(store.Dir)) // version 0.6.0 has kept none
 	wantKind(t, e.publish(v.publishRequest(e.path("pod"))), fault.Precondition, "restart the kubelet")
 	stage.PublishContext = maps.Clone(v.context)
 	must(t, e.stage(stage))

@@ -20,6 +20,9 @@ type SecretStore interface {
 	Remove(key, node string) error
 }
 
+// restageAdvice makes the orchestrator send the secrets again.
+const restageAdvice = "restart the kubelet of this node, or unstage and stage the volume"
+
 // secretKey has the form of a UUID. It is not the serial, because a replacement gives the volume another disk.
 func secretKey(r *stagerecord.Stage) string {
 	sum := sha256.Sum256([]byte(r.VolumeID + "\x00" + r.StagingPath))
@@ -40,7 +43,7 @@ func (s *Service) renewalCredentials(stage *stageOp, secrets map[string]string) 
 	}
 	kept, isKept, err := s.secrets.Get(secretKey(&stage.Stage), s.id.Name)
 	if err == nil && !isKept {
-		err = fault.New(fault.Precondition, "volume %s must be staged again, which needs its CHAP secret: restart the kubelet of this node, or unstage and stage the volume", stage.VolumeID)
+		err = fault.New(fault.Precondition, "volume %s must be staged again, which needs its CHAP secret: %s", stage.VolumeID, restageAdvice)
 	}
 	return &kept, err
 }

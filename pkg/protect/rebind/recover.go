@@ -121,7 +121,7 @@ func (b *Binder) Recover(ctx context.Context, c Confirmation, progress func(admi
 		return p, err
 	}
 	p.Volumes = slices.DeleteFunc(p.Volumes, func(l Lost) bool { return !c.IDs[l.Volume] })
-	// Before Linux 6.9, a dead NFS client keeps a volume busy until all its publications have ended. Hence the second pass.
+	// A dead NFS client keeps a volume busy until all its publications have ended. Hence the second pass.
 	for _, isLast := range []bool{false, true} {
 		for i, l := range p.Volumes {
 			if l.RecoveredAs != "" {

@@ -34,7 +34,7 @@ func (a *Attacher) Detach(ctx context.Context, t attach.Target) error {
 	if err != nil {
 		return err
 	}
-	if err := a.removeLogicalVolumes(ctx, sessions); err != nil {
+	if err := a.removeLogicalVolumes(ctx, t, sessions); err != nil {
 		return err
 	}
 	if err := a.checkUnmounted(ctx, sessions); err != nil {

@@ -57,3 +57,15 @@ func TestNoLoginWhileTheMapOfAnEarlierSessionIsMounted(t *testing.T) {
 		t.Errorf("the unused map was not removed before the login:\n%s", w.get("calls"))
 	}
 }
+
+func TestDetachEndsTheLogicalVolumesOfASeveredMap(t *testing.T) {
+	w := newWorld(t)
+	a := w.attacher(io.Discard)
+	mounted(a)
+	own := w.dm(3, "own", "mpath-36001405"+testSerial[:25])
+	w.mkdir("sys/block/" + own + "/slaves")
+	w.dm(8, "vg-lv", "LVM-def", own)
+	if err := a.Detach(ctx, testTarget()); err != nil || len(w.calls("dmsetup")) != 1 || len(w.calls("multipath -f own")) != 1 {
+		t.Errorf("got error %v after\n%s", err, w.get("calls"))
+	}
+}

@@ -22,8 +22,11 @@ func (a *Attacher) blockDevices() blockdev.Host {
 // removeLogicalVolumes deactivates the LVM logical volumes on the sessions' disks. The node
 // can activate such volumes automatically, for example when a virtual machine uses LVM on
 // its disk. The function returns fault.Precondition if a logical volume is open.
-func (a *Attacher) removeLogicalVolumes(ctx context.Context, sessions []session) error {
+func (a *Attacher) removeLogicalVolumes(ctx context.Context, t attach.Target, sessions []session) error {
 	names, err := a.deviceStacks(sessions)
+	if err == nil && len(names) == 0 {
+		names, err = a.mapStackOf(t) // a map can outlive its sessions
+	}
 	if err != nil {
 		return err
 	}
@@ -62,8 +65,15 @@ func (a *Attacher) deviceStacks(sessions []session) ([]string, error) {
 // used as swap, or if another device is built on it.
 func (a *Attacher) checkUnmounted(ctx context.Context, sessions []session) error {
 	names, err := a.deviceStacks(sessions)
-	if err != nil || len(names) == 0 {
+	if err != nil {
 		return err
+	}
+	return a.checkDevicesUnmounted(ctx, names)
+}
+
+func (a *Attacher) checkDevicesUnmounted(ctx context.Context, names []string) error {
+	if len(names) == 0 {
+		return nil
 	}
 	mounts, err := a.mounts(ctx)
 	if err != nil {
@@ -79,18 +89,26 @@ func (a *Attacher) checkUnmounted(ctx context.Context, sessions []session) error
 
 // checkMapUnmounted is like checkUnmounted for a multipath map, which can outlive its sessions.
 func (a *Attacher) checkMapUnmounted(ctx context.Context, t attach.Target) error {
-	m, err := a.findMap(t)
-	if err != nil || m.dm == "" {
-		return err
-	}
-	mounts, err := a.mounts(ctx)
+	names, err := a.mapStackOf(t)
 	if err != nil {
 		return err
 	}
-	if user := a.blockDevices().KernelUser(m.dm, mounts); user != "" {
-		return inUseError(m.dm, user, nil)
+	return a.checkDevicesUnmounted(ctx, names)
+}
+
+// mapStackOf returns the target's multipath map with its partitions, or nothing.
+func (a *Attacher) mapStackOf(t attach.Target) ([]string, error) {
+	m, err := a.findMap(t)
+	if err != nil || m.dm == "" {
+		return nil, err
 	}
-	return nil
+	return a.mapStack(m)
+}
+
+func (a *Attacher) mapStack(m multipath) ([]string, error) {
+	above, err := a.holders(m.dm)
+	partitions := slices.DeleteFunc(above, func(holder string) bool { return !a.blockDevices().IsMultipath(holder) })
+	return append([]string{m.dm}, partitions...), err
 }
 
 // deviceStack returns a disk with its partitions, its multipath map, and that map's
@@ -108,14 +126,8 @@ func (a *Attacher) deviceStack(name string) ([]string, error) {
 	if err != nil || !ok {
 		return list, err
 	}
-	list = append(list, m.dm)
-	above, err := a.holders(m.dm)
-	for _, h := range above {
-		if a.blockDevices().IsMultipath(h) {
-			list = append(list, h)
-		}
-	}
-	return list, err
+	above, err := a.mapStack(m)
+	return append(list, above...), err
 }
 
 // checkUnused returns fault.Precondition if one of the sessions' disks might be in use. It

@@ -23,10 +23,7 @@ var addressLine = regexp.MustCompile(`(?m)^address: "(.*)"$`)
 // remain after the export is removed. For example, an NFSv4 client can get a delegation just
 // by reading a file (fs/nfsd/nfs4state.c).
 func (r *Releaser) dropClientState(dir string, alive []netip.Addr) error {
-	if err := r.unlock(dir); err != nil {
-		return err
-	}
-	return r.eachClientOf(dir, func(client string, addr netip.Addr, file string) error {
+	err := r.eachClientOf(dir, func(client string, addr netip.Addr, file string) error {
 		mayHaveExports := slices.Contains(alive, addr) || slices.Contains(alive, netip.IPv4Unspecified())
 		if mayHaveExports && usesSeveralFilesystems(client) && !hasLapsed(client) {
 			return fmt.Errorf("%w, or, if it has ended, all pods there with NFS volumes of this host", openFileError(addr, file))
@@ -34,6 +31,10 @@ func (r *Releaser) dropClientState(dir string, alive []netip.Addr) error {
 		// That is safe, because the client has no state on a volume that is published to it, or its lease has ended.
 		return expireClient(client, addr)
 	})
+	if err != nil {
+		return err
+	}
+	return r.unlock(dir)
 }
 
 // expireClient drops a client's state on all volumes. client is a directory in /proc.
@@ -109,7 +110,8 @@ func visitClients(clients []string, dir string, visit func(client string, addr n
 }
 
 // unlock releases the NFSv3 (NLM) locks on a filesystem. Since Linux 6.9, this also revokes
-// the filesystem's NFSv4 state (write_unlock_fs in fs/nfsd/nfsctl.c).
+// the filesystem's NFSv4 state (write_unlock_fs in fs/nfsd/nfsctl.c). A Linux client then loses its locks on all other
+// filesystems too, so no client that may have such locks must have state on this one.
 func (r *Releaser) unlock(dir string) error {
 	threads, err := Server{Proc: r.proc}.Threads()
 	if err != nil && !isGone(err) {

@@ -36,18 +36,23 @@ func (e *Exporter) ReleaseEnded(_ context.Context, v export.Volume, c export.Cli
 	if id, statErr := FilesystemID(v.Source); id == "" {
 		return errors.Join(err, statErr) // a filesystem that is not mounted has no locks
 	}
-	needsUnlock := !strings.HasPrefix(parseMountOptions(c.MountOptions).version, "4") // the server does not list the locks of NFS 3
 	err = errors.Join(err, visitClients(slices.Collect(maps.Keys(clients)), v.Source, func(client string, addr netip.Addr, _ string) error {
 		if hasOtherExports && usesSeveralFilesystems(client) {
-			needsUnlock = true
 			return nil
 		}
 		return expireClient(client, addr)
 	}))
-	if hasOtherNodes := len(v.Grants) > 0; needsUnlock && !hasOtherNodes {
-		err = errors.Join(err, r.unlock(v.Source))
+	// The server does not list the locks of NFS 3, and can only release those of all nodes.
+	usesVersion3, hasOtherNodes := !strings.HasPrefix(parseMountOptions(c.MountOptions).version, "4"), len(v.Grants) > 0
+	if err != nil || !usesVersion3 || hasOtherNodes {
+		return err
 	}
-	return err
+	hasVersion4State := false
+	err = r.eachClientOf(v.Source, func(string, netip.Addr, string) error { hasVersion4State = true; return nil })
+	if err != nil || hasVersion4State {
+		return err
+	}
+	return r.unlock(v.Source)
 }
 
 // exportsAnythingTo includes the exports of other programs.

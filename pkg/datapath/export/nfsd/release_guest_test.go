@@ -110,9 +110,10 @@ func TestGuestStateOfADeadClientIsEnded(t *testing.T) {
 	g.must(err)
 	otherDataset, otherDir, otherMountpoint := g.exported("kept")
 	other, err := os.Create(filepath.Join(otherMountpoint, "open"))
-	g.must(err)
+	g.must(err, unix.Flock(int(other.Fd()), unix.LOCK_EX))
 	defer func() {
-		g.must(other.Close(), unix.Unmount(otherMountpoint, 0))
+		_ = other.Close() // the client was expired
+		g.must(unix.Unmount(otherMountpoint, 0))
 		g.unexport(otherDir)
 		g.must(g.ReleaseFilesystem(t.Context(), otherDir, nil), g.zfs.Unmount(t.Context(), otherDir), g.zfs.Destroy(t.Context(), otherDataset))
 	}()
@@ -120,29 +121,15 @@ func TestGuestStateOfADeadClientIsEnded(t *testing.T) {
 	g.busy(g.zfs.Unmount(t.Context(), dir))
 
 	err = g.ReleaseFilesystem(t.Context(), dir, []netip.Addr{netip.MustParseAddr("127.0.0.1")})
-	if g.revokesByFilesystem() {
-		g.must(err, g.zfs.Unmount(t.Context(), dir), g.zfs.Destroy(t.Context(), dataset))
-		return
-	}
 	if err == nil || !strings.Contains(err.Error(), "127.0.0.1") || !strings.Contains(err.Error(), "file") {
 		t.Fatalf("the client that is alive, and its file, are not named: %v", err)
 	}
 	g.busy(g.zfs.Unmount(t.Context(), dir))
+	_, err = other.WriteString("the lock on the other filesystem still holds")
+	g.must(err, other.Sync())
 
 	g.must(g.ReleaseFilesystem(t.Context(), dir, []netip.Addr{netip.MustParseAddr("192.0.2.9")}))
 	g.must(g.zfs.Unmount(t.Context(), dir), g.zfs.Destroy(t.Context(), dataset))
-}
-
-// revokesByFilesystem reports whether the kernel can end a client's state on one
-// filesystem and keep the rest. Linux 6.9 added this.
-func (g guest) revokesByFilesystem() bool {
-	g.Helper()
-	var u unix.Utsname
-	g.must(unix.Uname(&u))
-	var major, minor int
-	_, err := fmt.Sscanf(unix.ByteSliceToString(u.Release[:]), "%d.%d", &major, &minor)
-	g.must(err)
-	return major > 6 || major == 6 && minor >= 9
 }
 
 func TestGuestFileNameCannotHoldAnotherVolume(t *testing.T) {

@@ -164,8 +164,11 @@ func TestClientsWithoutAPublicationAreExpired(t *testing.T) {
 	if h.read(dead) != "expire\n" || h.read(alive) != "" {
 		t.Errorf("ctl of the dead client is %q, of the other %q", h.read(dead), h.read(alive))
 	}
-	if got := h.read(unlock); got != escapeWord(dir)+"\n" {
-		t.Errorf("unlock_filesystem got %q", got)
+	if got := h.read(unlock); got != "" {
+		t.Errorf("unlock_filesystem got %q, which costs the other client its locks", got)
+	}
+	if err := h.ReleaseFilesystem(t.Context(), dir, nil); err != nil || h.read(unlock) != escapeWord(dir)+"\n" {
+		t.Errorf("unlock_filesystem got %q: %v", h.read(unlock), err)
 	}
 }
 
@@ -290,14 +293,16 @@ func TestClientWithoutOtherStateIsExpiredAlthoughItsAddressIsInUse(t *testing.T)
 func TestANewPublicationReleasesOnlyEndedState(t *testing.T) {
 	const node, volumeDir = "192.0.2.1", "/proc" // any mount point will do
 	for name, c := range map[string]struct {
-		address, stateOn, exportedTo string
-		hasLapsed, isShared          bool
-		wantsExpiry, wantsUnlock     bool
+		address, stateOn, exportedTo, options string
+		hasLapsed, isShared                   bool
+		wantsExpiry, wantsUnlock              bool
 	}{
 		"a node without other volumes":    {address: node, stateOn: volumeDir, wantsExpiry: true},
-		"a node with another volume":      {address: node, stateOn: volumeDir, exportedTo: node, wantsUnlock: true},
-		"a share for the node's network":  {address: node, stateOn: volumeDir, exportedTo: "192.0.2.0/24", wantsUnlock: true},
-		"a volume that others have too":   {address: node, stateOn: volumeDir, exportedTo: node, isShared: true},
+		"a node with another volume":      {address: node, stateOn: volumeDir, exportedTo: node},
+		"a share for the node's network":  {address: node, stateOn: volumeDir, exportedTo: "192.0.2.0/24"},
+		"NFS 3":                           {address: node, stateOn: "/", options: "vers=3", wantsUnlock: true},
+		"NFS 3 on a shared volume":        {address: node, stateOn: "/", options: "vers=3", isShared: true},
+		"NFS 3 after a client of NFS 4":   {address: "192.0.2.2", stateOn: volumeDir, options: "vers=3"},
 		"another node":                    {address: "192.0.2.2", stateOn: volumeDir, hasLapsed: true},
 		"a lost node with former volumes": {address: node, stateOn: "/", hasLapsed: true, wantsExpiry: true},
 		"a lost node with another volume": {address: node, stateOn: "/", hasLapsed: true, exportedTo: node},
@@ -319,7 +324,7 @@ func TestANewPublicationReleasesOnlyEndedState(t *testing.T) {
 			if c.isShared {
 				v.Grants = []export.Grant{{Node: "other"}}
 			}
-			client := export.Client{Node: volume.NodeID{Addresses: []netip.Addr{netip.MustParseAddr(node)}}}
+			client := export.Client{Node: volume.NodeID{Addresses: []netip.Addr{netip.MustParseAddr(node)}}, MountOptions: []string{c.options}}
 			err := New(nil, paths, "main", quiet.Logger()).ReleaseEnded(t.Context(), v, client)
 			if isExpired, isUnlocked := h.read(ctl) != "", h.read(unlock) != ""; err != nil || isExpired != c.wantsExpiry || isUnlocked != c.wantsUnlock {
 				t.Errorf("expired: %t, unlocked: %t, error: %v", isExpired, isUnlocked, err)
