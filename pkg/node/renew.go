@@ -159,7 +159,9 @@ func (s *Service) detachEnded(ctx context.Context, stage *stageOp, ended *stager
 	if err != nil {
 		return err
 	}
-	if err := s.filesystems.RemoveOverlay(ctx, ended.Target.Serial); err != nil {
+	if err := s.filesystems.RemoveOverlay(ctx, ended.Target.Serial); errors.Is(err, fault.Unavailable) {
+		return fault.New(fault.Precondition, "%v", err) // it is still mounted
+	} else if err != nil {
 		return err
 	}
 	err = a.Detach(ctx, ended.Target)
