@@ -164,16 +164,26 @@ outage: build-tools ## [6 min] Reboot a host with encrypted volumes, and cut a n
 move: build-tools ## [30 min] Move a pool between two VMs while a third writes: TARN_MOVES (10) planned moves and as many power losses
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMove$$' ./test/system/move
 
+.PHONY: move-versions
+move-versions: build-tools bin/tarn-0.6.0 ## [8 min] Move a pool between version 0.6.0 and this one while a node writes
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 1h -run '^TestMoveBetweenVersions$$' ./test/system/move
+
+.PHONY: lost-node
+lost-node: build-tools ## [10 min] Cut a node off with unwritten data, and return its volumes after a second node has written to them
+	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 1h -run '^TestLostNode$$/($(SCENARIOS))' ./test/system/nodes
+
 .PHONY: failover
-failover: DISKS ?= $(if $(SCENARIOS),DRBD,DRBD|SharedDisks|Upgrade)
+failover: DISKS ?= $(if $(SCENARIOS),DRBD,DRBD|SharedDisks|Upgrade|TwoVersions)
 failover: build-tools ## [4 h] Set up two hosts with DRBD or shared disks, and break them while a node writes (SCENARIOS=LinkCut selects)
 	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
 	$(if $(findstring Upgrade,$(DISKS)),$(MAKE) build/failover-0.3.0)
+	$(if $(findstring TwoVersions,$(DISKS)),$(MAKE) build/failover-0.6.0)
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestFailoverWith($(DISKS))$$/($(SCENARIOS)|Records)' ./test/system/failover
 
 build/failover-0.3.0: COMMIT := b3078b1
 build/failover-0.4.0: COMMIT := 9b47b4c8
-build/failover-0.3.0 build/failover-0.4.0:
+build/failover-0.6.0: COMMIT := c14ec5c9
+build/failover-0.3.0 build/failover-0.4.0 build/failover-0.6.0:
 	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git clone -q . "$$source"; git -C "$$source" checkout -q $(COMMIT); \
 	$(MAKE) -C "$$source" release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'; mkdir -p $(@D); mv "$$source/build/failover" $@
 
@@ -226,7 +236,8 @@ bin/tarn-0.2.0: COMMIT := 45f0f24
 bin/tarn-0.3.0: COMMIT := b3078b1
 bin/tarn-0.4.0: COMMIT := 9b47b4c8
 bin/tarn-0.5.0: COMMIT := fa8e65dd
-bin/tarn-0.2.0 bin/tarn-0.3.0 bin/tarn-0.4.0 bin/tarn-0.5.0:
+bin/tarn-0.6.0: COMMIT := c14ec5c9
+bin/tarn-0.2.0 bin/tarn-0.3.0 bin/tarn-0.4.0 bin/tarn-0.5.0 bin/tarn-0.6.0:
 	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive $(COMMIT) | tar -x -C "$$source"; \
 	CGO_ENABLED=0 $(GO) build -C "$$source" -tags disable_pgv -ldflags '-s -w' -o '$(CURDIR)/$@' ./cmd/tarn
 

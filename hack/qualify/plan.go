@@ -15,6 +15,12 @@ var ownPieces = []piece{
 	goTests("outage", "outage", "TestDeadServer", "TestPair/EncryptedReboot").in("test/system/outage"),
 	whole("move", "move TARN_MOVES=2", "TestMove", "Neighbours CallsAfterAMove NodeRestart DirectoryDown RecoveredLocks Planned PowerLoss CalledOff Records").
 		in("test/system/move").core("a pool moves by hand without losing a write"),
+	whole("move-versions", "move-versions", "TestMoveBetweenVersions", "OneHost ToTheOlderHost ToTheNewerHost BothHosts Records").in("test/system/move"),
+
+	long("comeback", "test/comeback", comebackTests).core("a node that has lost a volume never writes its old data, even if the volume returns"),
+	long("comeback-13", "test/comeback", comebackTests).on("trixie"),
+	whole("lost-node", "lost-node", "TestLostNode", lostNodeScenarios).in("test/system/nodes"),
+	whole("lost-node-13", "lost-node", "TestLostNode", lostNodeScenarios).in("test/system/nodes").on("trixie"),
 
 	failover("failover-data", "Verify StandbyPowerLoss ActivePowerLoss UnsyncedWrite SitePowerLoss StaleHostAlone NetworkLoss Records").
 		core("a pair loses no acknowledged write, and serves neither a stale copy nor two copies"),
@@ -24,6 +30,7 @@ var ownPieces = []piece{
 	failover("failover-repairs", "FrozenHost DaemonHangs DeadNode SplitBrain ChangeSetting LargerDisks Records FullPool StaleCopy Undo"),
 	whole("failover-shared", "failover DISKS=SharedDisks", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss UnsyncedWrite NetworkLoss Records").in(failoverTests).alone(),
 	whole("failover-upgrade", "failover DISKS=Upgrade", "TestFailoverWithUpgrade", "Packages Joined Split Switch Records").in(failoverTests).alone(),
+	whole("failover-versions", "failover DISKS=TwoVersions", "TestFailoverWithTwoVersions", "OneHost ToTheOlderHost ToTheNewerHost BothHosts Records").in(failoverTests).alone(),
 
 	// Debian 12's OpenZFS must not send encrypted volumes.
 	selected("migrate", "migrate TARN_MOVES=1", "TestMigrate", "Obstacles ThereAndBack Interruptions Records Promotion").
@@ -137,4 +144,11 @@ const (
 	pathTests     = "test/system/paths"
 	replicaTests  = "test/system/replica"
 	routerTests   = "test/system/router"
+)
+
+// These run on both Debian 12 and 13, whose kernels treat a refused session differently.
+const (
+	comebackTests = "AnEndedPublicationCannotWrite ISCSI NVMe NFS TwoPaths TheHostsStatementFailsWaitingIO AMissingExportFailsNoIO " +
+		"Upgrade AnOlderNodeWaitsForItsUpgrade"
+	lostNodeScenarios = "ISCSI NVMe NFS SharedISCSI SharedNVMe SharedNFS"
 )
