@@ -158,9 +158,11 @@ func (c *cluster) checkPods(ctx context.Context) (string, error) {
 	return fmt.Sprintf("%d lines of log; restarts: %s", strings.Count(log, "\n"), restarts), err
 }
 
-// podLogs returns the logs of all containers.
-func (c *cluster) podLogs(ctx context.Context) (string, error) {
-	return c.onNode(ctx, "find", "/var/log/pods", "-name", "*.log", "-exec", "cat", "{}", "+")
+// podLogs returns the logs of all containers on the storage host.
+func (c *cluster) podLogs(ctx context.Context) (string, error) { return c.podLogsOn(ctx, nodeName) }
+
+func (c *cluster) podLogsOn(ctx context.Context, node string) (string, error) {
+	return c.on(ctx, node, "find", "/var/log/pods", "-name", "*.log", "-exec", "cat", "{}", "+")
 }
 
 func (c *cluster) uninstall(ctx context.Context) (string, error) {

@@ -96,7 +96,7 @@ func (c *cluster) lostNoRecord(ctx context.Context) (string, error) {
 		if err := checkAcknowledged(file, journal); err != nil {
 			return "", fmt.Errorf("%s: %w", s.protocol, err)
 		}
-		if starts := strings.Count(journal, " "+c.writersNode+" 1\n"); starts != 1 {
+		if starts := strings.Count(strings.Join(recordsWith("started", journal), "\n")+"\n", " "+c.writersNode+" 1\n"); starts != 1 {
 			return "", fmt.Errorf("the writer over %s has started %d times", s.protocol, starts)
 		}
 		found = append(found, fmt.Sprintf("%s: %d", s.protocol, len(recordsWith("written", journal))))

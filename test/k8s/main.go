@@ -59,7 +59,7 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 		return c.run(ctx, c.servesClaims)
 	case "dead-node":
 		c.slowTime = true
-		return c.run(ctx, c.startsTwoNodes, c.survivesDeadNode)
+		return c.run(ctx, c.startsTwoNodes, c.survivesDeadNode, func(ctx context.Context) error { return c.step(ctx, "no dataset is left", c.isEmpty) })
 	case "nvme":
 		c.slowTime = true
 		return c.run(ctx, c.startsTwoNodes, c.servesNVMe, c.claims)

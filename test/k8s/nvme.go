@@ -11,10 +11,9 @@ func (c *cluster) servesNVMe(ctx context.Context) error {
 	stories = append(stories, story{"nvme", "tarn-nvme"})
 	hostLeftovers = append(hostLeftovers, []string{"find", "/sys/kernel/config/nvmet", "-mindepth", "2", "-maxdepth", "2", "-name", "nqn.*"})
 	nodeLeftovers = append(nodeLeftovers, []string{"find", "/sys/class/nvme", "-mindepth", "1"})
-	// The outage is short, because the writes of a dead node wait for it before they fail.
-	values := "--set nodeConfig.iscsiOutage=60s "
+	values := ""
 	if cmp.Or(os.Getenv("TARN_IMAGE"), "bookworm") == "bookworm" {
-		values += "--set controllerConfig.nvmeAuthentication=none "
+		values = "--set controllerConfig.nvmeAuthentication=none "
 	}
 	if err := c.acts(ctx, c.sectionOf(nvmePage, "Turn it on", "--wait", values+"--wait")); err != nil {
 		return err

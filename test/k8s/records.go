@@ -29,17 +29,36 @@ func checkAcknowledged(file, journals string) error {
 	return nil
 }
 
-// checkRecords also fails if the dead node wrote after its successor.
-func checkRecords(file, journals, dead, successor string) error {
+// linesOfPod returns the part of a journal that one pod has written.
+func linesOfPod(journal, pod string) string {
+	var lines strings.Builder
+	for line := range strings.Lines(journal) {
+		if strings.Contains(line, " "+pod+" ") {
+			lines.WriteString(line)
+		}
+	}
+	return lines.String()
+}
+
+// wholeRecord matches a line of a writer's file, and captures the pod.
+var wholeRecord = regexp.MustCompile(`^(\w+) [\w-]+ \d+\n$`)
+
+// checkRecords also fails unless the file has the records of each pod in turn, and nothing else.
+func checkRecords(file, journals string, pods []string) error {
 	if err := checkAcknowledged(file, journals); err != nil {
 		return err
 	}
-	_, later, found := strings.Cut(file, successor+" ")
-	switch {
-	case !found:
-		return fmt.Errorf("the file has no record of %s", successor)
-	case strings.Contains(later, dead+" "):
-		return fmt.Errorf("%s wrote after %s had taken over:%s", dead, successor, tail(later))
+	var turns []string
+	complete := file[:strings.LastIndex(file, "\n")+1] // the last pod is still writing
+	for line := range strings.Lines(complete) {
+		record := wholeRecord.FindStringSubmatch(line)
+		if record == nil {
+			return fmt.Errorf("the line %q is damaged", line)
+		}
+		turns = append(turns, record[1])
+	}
+	if turns = slices.Compact(turns); !slices.Equal(turns, pods) {
+		return fmt.Errorf("the pods have written in the order %q instead of %q", turns, pods)
 	}
 	return nil
 }
@@ -47,17 +66,31 @@ func checkRecords(file, journals, dead, successor string) error {
 // refusedLease matches an NFS client's report that the server has answered the renewal of its lease with EACCES.
 var refusedLease = regexp.MustCompile(`(?m)NFS: state manager: check lease failed on NFSv4 server \S+ with error 13$`)
 
-// findRefusal describes the evidence that a revoked node cannot write, from a writer's journal and the node's kernel log.
+// refusedLogins matches a storage host's report that it has refused a session of the second node, by protocol.
+var refusedLogins = map[string]*regexp.Regexp{
+	"iscsi": regexp.MustCompile(`:` + lateNode + `(:\d+)? is not authorized to access iSCSI target`),
+	"nvme":  regexp.MustCompile(`nvmet: connect request for invalid subsystem`),
+}
+
+// findRefusal describes the evidence that a revoked node cannot write, from a writer's journal and the kernel logs of both machines.
 //
-// Failed writes are the usual evidence, but an NFS writer may hang before enough have failed. nfsd rejects every call from an address
+// A disk's write waits for iscsiOutage while the node retries its login, so the evidence is the host's refusal of that login.
+//
+// NFS writes usually fail, but the writer may hang before enough have. nfsd rejects every call from an address
 // that has no export left. The client then repeats the renewal of its lease forever (nfs41_sequence_handle_errors in fs/nfs/nfs4proc.c),
 // and each open waits for that (nfs4_wait_clnt_recover in fs/nfs/nfs4state.c).
-func findRefusal(protocol, journal, kernelLog string) (string, error) {
+func findRefusal(protocol, journal, nodeLog, hostLog string) (string, error) {
 	failed := len(recordsWith("failed", journal))
+	isWaiting := len(recordsWith("started", journal)) > len(recordsWith("written", journal))+failed
+	refusedLogin, isDisk := refusedLogins[protocol]
 	switch {
+	case isDisk && !refusedLogin.MatchString(hostLog):
+		return "", fmt.Errorf("the host has refused no login over %s:%s", protocol, tail(hostLog))
 	case failed >= enoughRecords:
 		return fmt.Sprintf("%d failed", failed), nil
-	case protocol == "nfs" && refusedLease.MatchString(kernelLog):
+	case isDisk && isWaiting:
+		return "a write waits and the login was refused", nil
+	case !isDisk && refusedLease.MatchString(nodeLog):
 		return fmt.Sprintf("%d failed and the lease was refused", failed), nil
 	}
 	return "", fmt.Errorf("only %d writes over %s have failed:%s", failed, protocol, tail(journal))

@@ -12,10 +12,12 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 5
       containers:
-      # The journal is on the node, and says of each record whether fsync succeeded.
+      # The journal is on the node, and says of each record when its write started, and whether fsync succeeded.
       - name: writer
         image: busybox:1.37
-        env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
+        env:
+        - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+        - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
         command:
         - /sh
         - -c
@@ -23,8 +25,10 @@ spec:
           trap 'exit 0' TERM
           while sleep 0.5; do
             n=$((n + 1)) result=written
-            echo "$NODE $n" | dd of=/data/records oflag=append conv=notrunc,fsync status=none || result=failed
-            echo "$result $NODE $n" >> /journal/PROTOCOL
+            record="${POD%%-*} $NODE $n"
+            echo "started $record" >> /journal/PROTOCOL
+            echo "$record" | dd of=/data/records oflag=append conv=notrunc,fsync status=none || result=failed
+            echo "$result $record" >> /journal/PROTOCOL
           done
         volumeMounts: [{name: data, mountPath: /data}, {name: journal, mountPath: /journal}]
       volumes:
