@@ -89,6 +89,9 @@ func flags(args []string, switches map[string]func(), values map[string]func(str
 
 func parseRun(args []string) (*options, error) {
 	o := &options{suite: os.Getenv("TARN_IMAGE"), timeout: defaultTimeout, memory: 2048, cpus: 2, services: "zfs nfs iscsi lio"}
+	if lease := os.Getenv("NFS_LEASE"); lease != "" { // for hack/vm/services
+		o.env = []string{"NFS_LEASE=" + lease}
+	}
 	switches := map[string]func(){
 		"--daemon":      func() { o.daemon = true },
 		"--no-services": func() { o.services = "" },
