@@ -43,10 +43,8 @@ func atSite(run func(*site)) func(*site, *claim) { return func(s *site, _ *claim
 
 func (s *site) nameInstallation() {
 	s.installation = s.name
-	for _, h := range append(slices.Clone(s.hosts), s.standby) {
-		if h != nil {
-			h.restart()
-		}
+	for _, h := range s.allHosts() {
+		h.restart()
 	}
 }
 
@@ -101,6 +99,11 @@ var actions = []*action{
 	{text: "updates its standby", needs: hasStandby, run: atSite((*site).updateStandby)},
 	{text: "overwrites its data while its standby is down", needs: hasStandby, run: atSite((*site).outgrowStandby)},
 	{text: "migrates to its standby", needs: hasStandby, run: atSite((*site).migrate)},
+
+	{text: "loses the node of CLAIM, which has unwritten data", needs: both(isBound, not(hasCutOffPod)), run: (*site).cutOff},
+	{text: "taints the lost node of CLAIM, and writes on the other one", isCommon: true, needs: hasCutOffPod, run: func(s *site, c *claim) { s.stopPod(c); s.write(c) }},
+	{text: "gets its lost nodes back", isCommon: true, needs: hasCutOffNode, run: atSite((*site).reconnectAll)},
+	{text: "moves CLAIM back to the node that has lost it", isCommon: true, needs: both(isBound, hasLostPod), run: (*site).moveBack},
 
 	{text: "loses a host, and promotes its standby", needs: hasStandby, run: atSite((*site).promote)},
 	{text: "loses its hosts, and restores its claims", run: atSite((*site).loseHosts)},

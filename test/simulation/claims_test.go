@@ -96,6 +96,7 @@ func (s *site) create(c *claim, o *claimObject) {
 		s.require(slices.Contains(s.states[o.annotation], d.data), wrongData, "%s has %q, which the annotation's volume never had", c.name, d.data)
 	}
 	s.require(len(d.Nodes()) == 0, twoWriters, "the new volume of %s is still published to %s", c.name, d.Nodes())
+	s.endPods(func(p *pod) bool { return p.uuid == d.UUID }) // those of a lost cluster
 	s.checkSavepoint(d, before[d.UUID].Volume != nil)
 	s.use(c, d)
 }
@@ -173,33 +174,9 @@ func (s *site) bindByHand(c *claim, id string) {
 	s.startPod(c)
 }
 
-func (s *site) startPod(c *claim) {
-	id := s.cluster.volumeOf(c.name)
-	s.must(s.retried(func() error {
-		req := rig.To(volume.Volume{ID: id}, rig.NodeA)
-		req.Cluster, req.Claim = s.binder.PlainOrder(s.ctx()).Cluster, "shop/"+c.name
-		_, err := s.hostOf(id).Publish(s.ctx(), req)
-		return err
-	}))
-	s.cluster.claims[c.name].hasPod = true
-	d := s.volumeOf(c)
-	s.require(d.data == c.data, wrongData, "a pod reads %q from %s instead of %q", d.data, c.name, c.data)
-	sync, _ := d.Dataset.Value("sync")
-	s.require(d.DatasetKind() != volume.Disk || sync == "always", unsafeDisk, "%s has sync=%s", c.name, sync)
-}
-
-func (s *site) stopPod(c *claim) {
-	if o, id := s.cluster.claims[c.name], s.cluster.volumeOf(c.name); o.hasPod {
-		s.must(s.retried(func() error { return errkind.IgnoreNotFound(s.hostOf(id).Unpublish(s.ctx(), id, rig.NodeA)) }))
-		o.hasPod = false
-	}
-}
-
 // write replaces the claim's data with a new word, which starts with the site's name.
 func (s *site) write(c *claim) {
-	if !s.cluster.claims[c.name].hasPod {
-		s.startPod(c)
-	}
+	s.connectedPod(c)
 	d := s.volumeOf(c)
 	s.audit(s) // the ledger must have the volume's first state
 	c.data = s.newName(s.name)

@@ -24,7 +24,8 @@ type claimObject struct {
 	pv string
 	// events has a line for each event.
 	events string
-	hasPod bool
+	// pod is nil while the volume is not published.
+	pod *pod
 }
 
 func (o *claimObject) hasEvent(words string) bool { return strings.Contains(o.events, words) }

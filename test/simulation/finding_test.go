@@ -26,6 +26,7 @@ const (
 	unwantedBackup  fault = "a backup arrives after backups were turned off"
 	unsafeDisk      fault = "a disk confirms writes that a crash would lose"
 	twoWriters      fault = "a volume has two writers"
+	lostAccess      fault = "a pod loses its access during its publication"
 	failedCommand   fault = "a command fails"
 	leak            fault = "something leaks"
 )

@@ -31,6 +31,7 @@ type host struct {
 	repositories map[string]*fakebackup.Repository
 	backups      *backup.Service
 	source       *source.Host
+	servers      []*server
 	// clockOffset applies if the site has wrong clocks.
 	clockOffset time.Duration
 	// link is nil without replication.
@@ -42,9 +43,11 @@ type host struct {
 func newHost(s *site, poolName string) *host {
 	h := &host{site: s, pool: poolName, repositories: map[string]*fakebackup.Repository{}, stop: func() {}}
 	h.clockOffset = clockOffsets[s.serial%len(clockOffsets)]
+	files, disks := newServer(volume.NFS), newServer(volume.ISCSI)
+	h.servers = []*server{files, disks}
 	h.Env = rig.New(s.t, func(c *controller.Config) {
 		c.Pools[0].Name, c.BackupTargets = poolName, targets
-		c.Exporters = map[string]export.Exporter{volume.NFS: rig.NopExporter{}, volume.ISCSI: rig.NopExporter{}}
+		c.Exporters = map[string]export.Exporter{volume.NFS: files, volume.ISCSI: disks}
 	})
 	h.Pool.Resize(poolBytes)
 	h.zfs = fakebackup.NewZFS(h.Host)

@@ -64,10 +64,11 @@ func (w *world) backups() (list []stored) {
 
 func (b stored) is(other stored) bool { return b.UUID == other.UUID && b.Serial == other.Serial }
 
-// audit checks what a site has destroyed or stored since the last audit.
+// audit checks what a site has destroyed, stored or exported since the last audit.
 func (w *world) audit(actor *site) {
 	w.auditPools(actor)
 	w.auditBackups(actor)
+	actor.retryLostWrites()
 }
 
 // forever is the promise for a volume that nobody has deleted.

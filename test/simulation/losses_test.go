@@ -223,6 +223,10 @@ func (w *world) windUp() {
 	for _, s := range w.allSites() {
 		for _, h := range s.hosts {
 			w.require(len(h.Datasets()) == 0, leak, "pool %s of %s still has %q", h.pool, s.name, h.Datasets())
+			for _, k := range h.servers {
+				writers := k.takeAdmitted()
+				w.require(len(writers) == 0, leak, "pool %s of %s still admits %+v", h.pool, s.name, writers)
+			}
 		}
 	}
 }
@@ -230,6 +234,7 @@ func (w *world) windUp() {
 func (s *site) deleteAll() {
 	s.crashAfter, s.hasJustCrashed = 0, false
 	s.setOffline(false)
+	s.reconnectAll()
 	for _, name := range claimNames {
 		if c := s.claims[name]; c.uuid != "" && !s.exists(c) {
 			s.apply(c, "")
@@ -237,7 +242,9 @@ func (s *site) deleteAll() {
 	}
 	for _, d := range s.datasets() {
 		if !d.isInTrash {
-			s.must(d.host.Unpublish(s.ctx(), d.ID.String(), rig.NodeA))
+			for _, node := range nodes {
+				s.must(d.host.Unpublish(s.ctx(), d.ID.String(), node))
+			}
 			s.must(d.host.Delete(s.ctx(), d.ID.String()))
 		}
 	}

@@ -14,6 +14,8 @@ type claim struct {
 	// uuid is the volume that the claim has used last, data is its last data, and cluster the cluster of that use.
 	uuid, data, cluster string
 	id                  volume.ID
+	// node runs the claim's next pod. It is empty for the first node.
+	node string
 	// isRecordable is true once Tarn has had the chance to store in the repository that the claim uses this volume.
 	isRecordable bool
 	// hasLostItsPool is true if no pool can remember that volume, after a loss or on the user's request.

@@ -22,6 +22,8 @@ type site struct {
 	// standby is nil, or keeps a copy of the first host's pool.
 	standby *host
 	claims  map[string]*claim
+	// lostPods has each pod whose node has been cut off, oldest first.
+	lostPods []*pod
 
 	// installation is the name in the backup targets, and target is the one in the classes.
 	installation, target string
@@ -76,6 +78,14 @@ func (s *site) ctx() context.Context { return s.t.Context() }
 func (s *site) hostOf(id string) *host {
 	poolName, _, _ := strings.Cut(id, "/")
 	return s.hosts[slices.IndexFunc(s.hosts, func(h *host) bool { return h.pool == poolName })]
+}
+
+// allHosts includes the standby.
+func (s *site) allHosts() []*host {
+	if s.standby == nil {
+		return s.hosts
+	}
+	return append(slices.Clone(s.hosts), s.standby)
 }
 
 func (s *site) Pools() (names []string) {

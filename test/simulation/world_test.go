@@ -1,5 +1,5 @@
 // Package simulation plays the life of claims on the real controller, binder, trash, schedules, backups and standby.
-// Only ZFS, restic and Kubernetes are fakes. docs/development/simulation.md explains the parts.
+// Only ZFS, the kernel's servers, restic and Kubernetes are fakes. docs/development/simulation.md explains the parts.
 package simulation
 
 import (
