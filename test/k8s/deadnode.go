@@ -34,7 +34,8 @@ func (c *cluster) survivesDeadNode(ctx context.Context) error {
 	dies := []act{
 		{"that node dies", l.freeze},
 		{"it is marked as out of service", func(ctx context.Context) (string, error) {
-			return c.kubectl(ctx, "taint", "node", lateNode, outOfService)
+			_, err := c.kubectl(ctx, "taint", "node", lateNode, outOfService)
+			return "", err
 		}},
 		l.continueOn(nodeName),
 	}
