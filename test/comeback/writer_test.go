@@ -58,7 +58,7 @@ func (w *writer) awaitCall(what string, number int, arguments string) {
 	w.t.Helper()
 	poll.Retry(w.t, "the writer to "+what, func() error {
 		if w.hasEnded() {
-			return poll.Stop(fmt.Errorf("the writer did not %s, but ended with: %v", what, w.err)) //nolint:errorlint // it may be nil
+			return poll.Stop(fmt.Errorf("the writer did not %s, but ended with: %v", what, w.err))
 		}
 		call, err := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", w.pid))
 		if !strings.HasPrefix(string(call), strconv.Itoa(number)+" "+arguments) {
