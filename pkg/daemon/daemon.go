@@ -268,6 +268,7 @@ func (d *daemon) startNode(background context.Context) error {
 	d.work.Go(func() error { n.PathKeeper().Run(background); return nil })
 	d.watchFilesystems(background, n.Staged())
 	d.watchEndedPublications(background, n)
+	d.repeat(background, d.cfg.ReconcileInterval, "unmount the dead staging mounts", n.Staged().UnmountDead)
 	if tuner != nil {
 		d.work.Go(func() error { tuner.Run(background, n.Staged(), d.cfg.ReconcileInterval); return nil })
 	}

@@ -2,10 +2,12 @@ package node
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -93,6 +95,39 @@ func TestAnNFSMountWithoutARecordedIDStaysHealthy(t *testing.T) {
 		t.Errorf("the first pod's health is %v, %v", conditions, err)
 	}
 	v.endPods(first, second)
+}
+
+// A restarted kubelet makes no call for a volume whose staging path it cannot examine.
+func TestADeadStagingMountGoesWithItsLastPod(t *testing.T) {
+	for name, isLater := range map[string]bool{"a later publication": true, "an export that returns": false} {
+		t.Run(name, func(t *testing.T) {
+			e := newEnv(t)
+			v, idle, silent := e.nfs("files"), e.disk("idle", ext4()), e.nfs("silent")
+			v.republish(1)
+			old := v.startPod("old")
+			must(t, errors.Join(e.stage(idle.stageRequest()), e.stage(silent.stageRequest())))
+			v.export.Stale = true
+			must(t, e.call(e.s.Staged().UnmountDead))
+			e.wantLines(v.staging, 1)
+
+			must(t, e.unpublish(v, old))
+			must(t, e.call(e.s.Staged().UnmountDead))
+			e.wantLines(v.staging, 0)
+			e.wantLines(idle.staging, 1)
+
+			silent.export.Hang = true
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			must(t, e.s.Staged().UnmountDead(ctx))
+			e.wantLines(silent.staging, 1)
+
+			if v.export.Stale = false; isLater {
+				v.republish(2)
+			}
+			must(t, e.publish(v.publishRequest(e.path("fresh"))))
+			v.wantPublished(e.path("fresh"), false)
+		})
+	}
 }
 
 func TestARawDiskWaitsForItsEarlierPods(t *testing.T) {

@@ -38,8 +38,8 @@ type Stage struct {
 	MarksFormatted bool `json:"marksFormatted,omitempty"`
 	// Generation is the generation that the pool had when the volume was attached.
 	Generation uint64 `json:"generation,omitempty"`
-	// IsRenewing is true while a Publish call stages the volume again for a later publication. The orchestrator
-	// considers such a volume staged, so the next Publish call must finish that work.
+	// IsRenewing is true if the node has begun to replace the stage by itself. The orchestrator considers such
+	// a volume staged, so the next Publish call must finish that work.
 	IsRenewing bool `json:"renewing,omitempty"`
 
 	// Source is the source of an NFS volume as it appears in the mount table.
