@@ -17,8 +17,8 @@ const maxPublicationID = 1e15 - 1
 
 // Next returns the ID that follows the volume's last one. It is at least the time in milliseconds, so that IDs also
 // increase when another dataset replaces the volume's own. A clock that goes back cannot repeat an ID.
-func (last PublicationID) Next(now time.Time) PublicationID {
-	return max(last+1, PublicationID(max(now.UnixMilli(), 0)))
+func (id PublicationID) Next(now time.Time) PublicationID {
+	return max(id+1, PublicationID(max(now.UnixMilli(), 0)))
 }
 
 // String returns the ID in decimal digits.

@@ -39,7 +39,9 @@ func TestDatasetStaysAndIdentityChanges(t *testing.T) {
 		wantNew("pvc-2", fromPool)
 		h.DeleteAll("pvc-2")
 		wantNew("pvc-3", fromTrash)
-		stored := func() string { return fmt.Sprint(h.OwnProperties("pvc-3", volume.PropGeneration, volume.PropFilesystemID)) }
+		stored := func() string {
+			return fmt.Sprint(h.OwnProperties("pvc-3", volume.PropGeneration, volume.PropFilesystemID))
+		}
 		last := stored()
 		h.restart()
 		h.rebind("pvc-3", fromTrash)
