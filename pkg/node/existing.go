@@ -248,3 +248,12 @@ func foreignMountError(i mount.Info, why string) error {
 	return fault.New(fault.Precondition, "path %s has a %s mount of %s, %s: unmount it by hand if it is not needed",
 		i.Target, i.FSType, i.Source, why)
 }
+
+// findCurrentMount returns the index of a mount of the volume, or -1. It prefers the staging mount, because the NFS
+// mounts of an ended publication have the same source.
+func (s *Service) findCurrentMount(table []mount.Info, rec *stagerecord.Stage) int {
+	if at := slices.IndexFunc(table, func(i mount.Info) bool { return i.Target == mountPathOf(rec) && s.isVolumeMount(i, rec) }); at >= 0 {
+		return at
+	}
+	return slices.IndexFunc(table, func(i mount.Info) bool { return s.isVolumeMount(i, rec) })
+}

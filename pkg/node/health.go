@@ -88,13 +88,12 @@ func (s *Service) VolumeHealth(ctx context.Context, r HealthRequest) ([]volume.C
 	if err := s.publicationHealth(ctx, &list, &r, staged); err != nil {
 		return nil, err
 	}
-	at := slices.IndexFunc(table, func(i mount.Info) bool {
-		return slices.ContainsFunc(staged, func(st *stagerecord.Stage) bool { return !st.IsBlock() && s.isVolumeMount(i, st) })
-	})
-	if at < 0 {
-		return list, nil
+	for _, st := range staged {
+		if at := s.findCurrentMount(table, st); at >= 0 && !st.IsBlock() {
+			return list, s.filesystemHealth(ctx, &list, staged[0], table[at], reachable)
+		}
 	}
-	return list, s.filesystemHealth(ctx, &list, staged[0], table[at], reachable)
+	return list, nil
 }
 
 // loadOrRecoverStages returns at least one stage record of the volume. If the records are

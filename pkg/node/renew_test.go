@@ -74,6 +74,9 @@ func TestALaterPublicationGetsAFreshMount(t *testing.T) {
 				if !slices.ContainsFunc(conditions, func(c volume.Condition) bool { return c.Reason == "NotPublished" }) {
 					t.Errorf("the old pod's health is %v, %v", conditions, err)
 				}
+				if conditions, err := e.s.VolumeHealth(t.Context(), HealthRequest{VolumeID: v.id, PublishPath: fresh}); len(conditions) > 0 || err != nil {
+					t.Errorf("the new pod's health is %v, %v", conditions, err)
+				}
 				if v.lun != nil && e.count("mkfs") != 1 {
 					t.Errorf("the effects are %s", e)
 				}

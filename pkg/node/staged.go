@@ -92,7 +92,7 @@ func (v Staged) Devices(ctx context.Context) ([]tune.Device, error) {
 		if err != nil {
 			return nil, err
 		}
-		if at := slices.IndexFunc(table, func(i mount.Info) bool { return v.s.isVolumeMount(i, stage) }); at >= 0 {
+		if at := v.s.findCurrentMount(table, stage); at >= 0 {
 			devices = append(devices, deviceOf(stage, table[at].Major, table[at].Minor))
 		}
 	}
@@ -115,7 +115,7 @@ func (v Staged) ContactNFS(ctx context.Context, pool string) error {
 		if err != nil {
 			return err
 		}
-		if at := slices.IndexFunc(table, func(i mount.Info) bool { return v.s.isVolumeMount(i, stage) }); at >= 0 {
+		if at := v.s.findCurrentMount(table, stage); at >= 0 {
 			return v.s.host.Alive(ctx, table[at].Target)
 		}
 	}

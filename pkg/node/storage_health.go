@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/linux/mount"
 	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -93,8 +92,7 @@ func (s *Service) serversHealth(ctx context.Context, list *conditions, staged []
 	}
 	paths := map[string]string{}
 	for _, r := range staged {
-		at := slices.IndexFunc(table, func(i mount.Info) bool { return r.Kind() == volume.Filesystem && s.isVolumeMount(i, r) })
-		if at >= 0 {
+		if at := s.findCurrentMount(table, r); at >= 0 && r.Kind() == volume.Filesystem {
 			paths[nfsServerName(r.Target)] = table[at].Target
 		}
 	}
