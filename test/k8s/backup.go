@@ -15,7 +15,7 @@ import (
 
 // These values match objects/backup-values.yaml.
 const (
-	resticImage = "docker.io/restic/restic:0.18.1"
+	resticImage = "docker.io/restic/restic:0.20.0"
 	s3Listener  = "127.0.0.1:9000"
 )
 

@@ -259,7 +259,7 @@ backup:
   #   targets:
   #   - {name: offsite, repository: "s3:https://s3.example.com/tarn-backups", secret: offsite}
   targets: []
-  # An image with a static /usr/bin/restic and cp, such as docker.io/restic/restic:0.18.1. The controller does not start until
+  # An image with a static /usr/bin/restic and cp, such as docker.io/restic/restic:0.20.0. The controller does not start until
   # its node has this image. Empty: the storage host's own restic, which must be 0.17.1 or later.
   resticImage: ""
 

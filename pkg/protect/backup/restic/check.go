@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 )
 
 // maxChecks limits how often a check starts again because of another process.
@@ -23,7 +22,7 @@ var errChanged = errors.New("another process has pruned or repaired the reposito
 // them in the opposite one, so only a removal can disturb it. Check then starts again.
 func (r *Repository) Check(ctx context.Context, subset string) (Damage, error) {
 	for attempt := 1; attempt <= maxChecks; attempt++ {
-		before, err := r.indexFiles(ctx)
+		before, err := r.fileIDs(ctx, "index")
 		if err != nil {
 			return Damage{}, err
 		}
@@ -35,11 +34,11 @@ func (r *Repository) Check(ctx context.Context, subset string) (Damage, error) {
 			return d, err
 		}
 		// A prune or repair removes an index file before any pack that it lists.
-		after, unlisted := r.indexFiles(ctx)
+		after, unlisted := r.fileIDs(ctx, "index")
 		if unlisted != nil {
 			return Damage{}, unlisted
 		}
-		if maps.DeleteFunc(before, func(id string, _ bool) bool { return after[id] }); len(before) == 0 {
+		if !slices.ContainsFunc(before, func(id string) bool { return !slices.Contains(after, id) }) {
 			return d, err
 		}
 	}
@@ -57,7 +56,7 @@ func (r *Repository) check(ctx context.Context, subset string, endsEarly bool) (
 	defer stop(nil)
 	found := findings{packs: map[string]bool{}}
 	out, err := r.attempt(running, command{args: []string{"check", read}, skipsLock: true, skipsCache: true, onStdout: found.readStdout, onStderr: func(line string) {
-		if found.read(line); endsEarly && strings.HasPrefix(line, "error: failed to load snapshot") && !corruptionPattern.MatchString(line) {
+		if found.read(line); endsEarly && unloadedInCheckPattern.MatchString(line) && !corruptionPattern.MatchString(line) {
 			stop(errChanged)
 		}
 	}})
@@ -69,14 +68,4 @@ func (r *Repository) check(ctx context.Context, subset string, endsEarly bool) (
 	}
 	hasReadAll := found.hasBegunData && !found.hasFailedDownload && out.fatal == finalVerdict
 	return Damage{Text: out.clean(found.first), Packs: slices.Sorted(maps.Keys(found.packs)), HasSkippedData: !hasReadAll}, nil
-}
-
-func (r *Repository) indexFiles(ctx context.Context) (map[string]bool, error) {
-	ids := map[string]bool{}
-	_, err := r.attempt(ctx, command{args: []string{"list", "index"}, isRead: true, onStdout: func(line string) {
-		if idPattern().MatchString(line) {
-			ids[line] = true
-		}
-	}})
-	return ids, err
 }

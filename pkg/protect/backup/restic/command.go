@@ -50,7 +50,7 @@ func (r *Repository) attempt(ctx context.Context, c command) (out *output, err e
 	if err := c.checkCompared(); err != nil {
 		return nil, err
 	}
-	cmd, v, err := r.config.Program.command(ctx, r.config.Runner)
+	cmd, _, err := r.config.Program.command(ctx, r.config.Runner)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (r *Repository) attempt(ctx context.Context, c command) (out *output, err e
 		// Another child shares the lock between its fork and its exec, so closing is not enough.
 		err = cmp.Or(err, unix.Flock(int(scratch.Fd()), unix.LOCK_UN), scratch.Close())
 	}()
-	env, secrets, err := r.environment(c, v, scratch.Name())
+	env, secrets, err := r.environment(c, scratch.Name())
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func (r *Repository) arguments(c command) []string {
 }
 
 // environment returns restic's variables, of which the later ones win, and the texts to mask.
-func (r *Repository) environment(c command, v version, scratch string) (env, secrets []string, err error) {
+func (r *Repository) environment(c command, scratch string) (env, secrets []string, err error) {
 	s, err := r.config.Secrets()
 	if err != nil {
 		return nil, nil, err
@@ -168,11 +168,6 @@ func (r *Repository) environment(c command, v version, scratch string) (env, sec
 		case "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY":
 			env, secrets = append(env, variable), append(secrets, passwordsIn(value)...)
 		}
-	}
-	// Each ZFS snapshot has a new device number, which would store every directory again.
-	// An unknown feature is fatal, so only versions that are known to have this one get it.
-	if v.before(version{0, 20, 0}) {
-		env = append(env, "RESTIC_FEATURES=device-id-for-hardlinks")
 	}
 	for name, value := range s.Env {
 		if name == "RESTIC_HOST" { // it is the default of --host, so it would hide Tarn's snapshots from each list

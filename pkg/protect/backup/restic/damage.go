@@ -22,10 +22,11 @@ const (
 )
 
 var (
-	corruptionPattern   = regexp.MustCompile(corruption)
-	packPattern         = lazy.Regexp(`^pack ([0-9a-f]{64})(: does not exist|: unexpected file size| contains \d+ errors)`)
-	snapshotFilePattern = regexp.MustCompile(`^error: .*<snapshot/([0-9a-f]+)>`)
-	snapshotPattern     = regexp.MustCompile(`^snapshot ([0-9a-f]{8})`)
+	corruptionPattern = regexp.MustCompile(corruption)
+	packPattern       = lazy.Regexp(`^pack ([0-9a-f]{64})(: does not exist|: unexpected file size| contains \d+ errors)`)
+	// The second form is that of version 0.20.
+	unloadedInCheckPattern = regexp.MustCompile(`^(?:error|snapshot error [0-9a-f]+): failed to load snapshot ([0-9a-f]{8})`)
+	snapshotPattern        = regexp.MustCompile(`^snapshot ([0-9a-f]{8})`)
 )
 
 // Damage describes the defects of a repository. It is zero if there are none.
@@ -71,10 +72,11 @@ func (f *findings) read(line string) {
 		if len(f.packs) < maxDamagedPacks {
 			f.packs[strings.Clone(m[1])] = true
 		}
-	case (strings.HasPrefix(line, "error: ") || strings.HasPrefix(line, "  ")) && corruptionPattern.MatchString(line):
-		if m := snapshotFilePattern.FindStringSubmatch(line); m != nil { // no command of restic 0.18 removes this file
-			line = fmt.Sprintf("a snapshot's file is corrupt: delete snapshots/%s* from the repository", m[1])
-		}
+	case !corruptionPattern.MatchString(line):
+	case unloadedInCheckPattern.MatchString(line): // before version 0.20, no command of restic removes this file
+		shortID := unloadedInCheckPattern.FindStringSubmatch(line)[1]
+		f.first = cmp.Or(f.first, fmt.Sprintf("a snapshot's file is corrupt: delete snapshots/%s* from the repository", shortID))
+	case strings.HasPrefix(line, "error: ") || strings.HasPrefix(line, "  "):
 		f.first = cmp.Or(f.first, strings.TrimPrefix(line, "error: "))
 	}
 }
@@ -140,19 +142,21 @@ func (p *repairPlan) read(line string) {
 }
 
 func (r *Repository) incompleteSnapshots(ctx context.Context) (ids []string, err error) {
-	plan := repairPlan{changed: map[string]bool{}}
-	out, err := r.locked(ctx, command{args: []string{"repair", "snapshots", "--dry-run"}, skipsCache: true, onStdout: plan.read})
+	all, err := r.Snapshots(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	if out.failedRequest != "" { // restic treats a directory that it cannot download as lost
-		return nil, out.explain(errors.New("cannot examine all snapshots"), out.failedRequest, checkTarget)
-	}
-	all, err := r.Snapshots(ctx, "")
-	for _, s := range all {
-		if plan.changed[s.ID[:8]] {
-			ids = append(ids, s.ID)
+	// Since version 0.20, restic stops at a corrupt snapshot, so it gets the IDs of the others.
+	plan, sound := repairPlan{changed: map[string]bool{}}, soundIDs(all)
+	for batch := range slices.Chunk(sound, maxArguments) {
+		args := append([]string{"repair", "snapshots", "--dry-run"}, batch...)
+		out, err := r.locked(ctx, command{args: args, skipsCache: true, onStdout: plan.read})
+		if err != nil {
+			return nil, err
+		}
+		if out.failedRequest != "" { // restic treats a directory that it cannot download as lost
+			return nil, out.explain(errors.New("cannot examine all snapshots"), out.failedRequest, checkTarget)
 		}
 	}
-	return ids, err
+	return slices.DeleteFunc(sound, func(id string) bool { return !plan.changed[id[:8]] }), nil
 }

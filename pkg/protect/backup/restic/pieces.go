@@ -39,11 +39,11 @@ func (r *Repository) PiecesIn(ctx context.Context, d Damage) (Pieces, error) {
 
 // eachIndexedPiece skips a corrupt file of the index, because only Repair can replace it.
 func (r *Repository) eachIndexedPiece(ctx context.Context, visit func(pack, blob string, bytes int64)) error {
-	files, err := r.indexFiles(ctx)
+	files, err := r.fileIDs(ctx, "index")
 	if err != nil {
 		return err
 	}
-	for file := range files {
+	for _, file := range files {
 		var index struct {
 			Packs []struct {
 				ID    string

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
@@ -16,6 +17,8 @@ import (
 const (
 	howToGet       = "install restic 0.17.1 or later from your distribution or https://restic.net, or set backup.restic to its path"
 	versionTimeout = time.Minute
+	// ignoreDevices is needed because each ZFS snapshot has a new device number, which would store every directory again.
+	ignoreDevices = "RESTIC_FEATURES=device-id-for-hardlinks"
 )
 
 type version [3]int
@@ -46,6 +49,8 @@ type Program struct {
 	lock    chan struct{} // guards the fields below
 	checked os.FileInfo
 	version version
+	// features has the variables that the executable has accepted.
+	features []string
 }
 
 // Find returns the program at path, or the one in PATH if path is empty. Call it before a chroot.
@@ -65,7 +70,7 @@ func Find(path string) *Program {
 	return p
 }
 
-// Version returns a version such as "0.18.1", or an error if restic is missing or too old.
+// Version returns a version such as "0.20.0", or an error if restic is missing or too old.
 // After a success, it starts another process only if the executable has changed.
 func (p *Program) Version(ctx context.Context, runner *run.Runner) (string, error) {
 	_, v, err := p.command(ctx, runner)
@@ -88,21 +93,34 @@ func (p *Program) command(ctx context.Context, runner *run.Runner) (run.Cmd, ver
 		return cmd, version{}, ctx.Err()
 	}
 	if os.SameFile(file, p.checked) && file.ModTime().Equal(p.checked.ModTime()) {
+		cmd.Env = append(cmd.Env, p.features...)
 		return cmd, p.version, nil
 	}
-	limited, cancel := context.WithTimeout(ctx, versionTimeout)
-	defer cancel()
-	probe := cmd
-	probe.Args = []string{"version"}
-	text, err := runner.Run(limited, probe)
+	text, features, err := askVersion(ctx, runner, cmd)
 	if err != nil {
 		return cmd, version{}, cmp.Or(ctx.Err(), fmt.Errorf("cannot run %s: %s: %s", p.path, shorten(err.Error()), howToGet))
 	}
 	v, err := parseVersion(string(text))
 	if err == nil {
-		p.checked, p.version = file, v
+		p.checked, p.version, p.features = file, v, features
 	}
+	cmd.Env = append(cmd.Env, features...)
 	return cmd, v, err
+}
+
+// askVersion also finds out whether restic has the feature of ignoreDevices. restic plans to remove that feature, and
+// refuses each command that names an unknown one.
+func askVersion(ctx context.Context, runner *run.Runner, cmd run.Cmd) (text []byte, features []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
+	defer cancel()
+	cmd.Args = []string{"version"}
+	withFeature := cmd
+	withFeature.Env = append(slices.Clone(cmd.Env), ignoreDevices)
+	if text, err = runner.Run(ctx, withFeature); err == nil || !strings.Contains(err.Error(), "unknown feature flag") {
+		return text, []string{ignoreDevices}, err
+	}
+	text, err = runner.Run(ctx, cmd)
+	return text, nil, err
 }
 
 func (p *Program) locate() (cmd run.Cmd, file os.FileInfo, err error) {

@@ -112,6 +112,22 @@ func TestCorruptSnapshotHidesNoOther(t *testing.T) {
 	fails(t, f.Prune(ctx), "tarn backup verify")
 }
 
+func TestCorruptSnapshotsBlockNoOtherWork(t *testing.T) {
+	f, ctx, data := newFixture(t), t.Context(), random(10)
+	bad, old := []string{f.put(random(10)), f.put(random(10))}, f.put(random(10))
+	for _, id := range bad {
+		ok(t, os.Truncate(f.dir+"/snapshots/"+id, 0))
+	}
+	ok(t, os.RemoveAll(f.config.CacheDir))
+	kept := f.put(data)
+	equal(t, len(must(f.Repair(ctx, Damage{}))), 0)
+	fails(t, f.Forget(ctx, []string{bad[0], strings.Repeat("0", 64), old}), "cannot remove snapshot "+bad[0][:8])
+	left := must(f.Snapshots(ctx, ""))
+	equal(t, soundIDs(left), []string{kept})
+	equal(t, len(left), 3)
+	f.holds(kept, data)
+}
+
 func TestRemainsOfAPowerLoss(t *testing.T) {
 	f, data := newFixture(t), random(1000)
 	id := f.put(data)

@@ -131,3 +131,38 @@ func TestChroot(t *testing.T) {
 		f.ran("version backup")
 	}
 }
+
+// Each ZFS snapshot has another device number, as each overlay does here.
+func TestAnotherDeviceStoresNoDirectoryAgain(t *testing.T) {
+	f, source := newFixture(t), t.TempDir()
+	for i := range 200 {
+		ok(t, os.MkdirAll(fmt.Sprintf("%s/lower/%d/%x", source, i, random(8)), 0o700))
+	}
+	ok(t, os.Mkdir(source+"/empty", 0o700))
+	var uploaded []int64
+	var parent Parent
+	for i := range 2 {
+		view := fmt.Sprintf("%s/view%d", source, i) // both stay mounted, so that their numbers differ
+		ok(t, errors.Join(os.Mkdir(view, 0o700), unix.Mount("overlay", view, "overlay", unix.MS_RDONLY, "lowerdir="+source+"/lower:"+source+"/empty")))
+		t.Cleanup(func() { ok(t, unix.Unmount(view, unix.MNT_DETACH)) })
+		saved := must(f.SaveFiles(t.Context(), bind(view), parent, nil, nil))
+		parent, uploaded = Parent{ID: saved.ID}, append(uploaded, saved.UploadedBytes)
+	}
+	if uploaded[1]*10 > uploaded[0] {
+		t.Errorf("the two backups have uploaded %v bytes", uploaded)
+	}
+}
+
+func TestAnUnknownVersionRestores(t *testing.T) {
+	f, data, future := newFixture(t), random(1000), t.TempDir()+"/restic"
+	id := f.put(data)
+	ok(t, os.WriteFile(future, []byte(`#!/bin/sh
+[ -z "$RESTIC_FEATURES" ] || export RESTIC_FEATURES=removed-by-now
+[ "$1$RESTIC_FEATURES" != version ] || exec echo restic 7.0.0
+exec restic "$@"
+`), 0o700))
+	f.config.Program = Find(future)
+	equal(t, must(f.config.Program.Version(t.Context(), f.config.Runner)), "7.0.0")
+	f.holds(id, data)
+	f.holds(f.put(data[1:]), data[1:])
+}

@@ -48,44 +48,113 @@ func (r *Repository) Snapshots(ctx context.Context, tag string) ([]Snapshot, err
 }
 
 func (r *Repository) list(ctx context.Context, tag string) ([]Snapshot, error) {
-	var omitted string
-	var list, corrupt []Snapshot
+	var filter []string
+	if tag != "" {
+		filter = []string{"--tag=" + tag}
+	}
+	list, corrupt, err := r.loadSnapshots(ctx, filter)
+	if errors.As(err, new(corruptSnapshotError)) {
+		list, corrupt, err = r.loadSoundSnapshots(ctx)
+		list = slices.DeleteFunc(list, func(s Snapshot) bool { return tag != "" && !slices.Contains(s.Tags, tag) })
+	}
+	if err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(list, func(a, b Snapshot) int { return a.Time.Compare(b.Time) })
+	for _, id := range corrupt {
+		list = append(list, Snapshot{ID: id, IsCorrupt: true})
+	}
+	return list, nil
+}
+
+// corruptSnapshotError means that restic has stopped at a corrupt snapshot, as it does since version 0.20.
+type corruptSnapshotError struct {
+	error
+	shortID string
+}
+
+// loadSnapshots runs one process. It returns the IDs of the corrupt snapshots that restic has skipped.
+func (r *Repository) loadSnapshots(ctx context.Context, args []string) (list []Snapshot, corrupt []string, err error) {
+	var omitted, stoppedAt string
 	var malformed error
-	c := command{args: []string{"snapshots", "--json"}, isRead: true, onStderr: func(line string) {
+	c := command{args: append([]string{"snapshots", "--json"}, args...), isRead: true, onStderr: func(line string) {
 		if isOmission(line) {
 			omitted = line
 		} else if m := ignoredPattern().FindStringSubmatch(line); m != nil {
-			corrupt = append(corrupt, Snapshot{ID: m[1], IsCorrupt: true})
+			corrupt = append(corrupt, m[1])
+		} else if m := unloadedPattern().FindStringSubmatch(line); m != nil {
+			stoppedAt = m[1]
 		}
 	}}
-	if tag != "" {
-		c.args = append(c.args, "--tag="+tag)
-	}
 	decode := func(stdout io.Reader) error {
 		list, malformed = decodeSnapshots(stdout) // a failure of restic takes precedence
 		return nil
 	}
-	compare := func(out *output) error {
+	compare := func(*output) error {
 		if malformed != nil {
 			return fmt.Errorf("cannot read restic's list of snapshots: %w", malformed)
 		}
-		if omitted != "" {
-			return out.explain(errIncomplete, omitted, checkTarget)
-		}
 		return nil
 	}
-	if _, err := r.read(ctx, compare, source{c, decode}); err != nil {
-		return nil, err
+	out, err := r.read(ctx, compare, source{c, decode})
+	switch {
+	case omitted != "" && ctx.Err() == nil:
+		return nil, nil, out.explain(errIncomplete, omitted, checkTarget)
+	case err != nil && stoppedAt != "":
+		return nil, nil, corruptSnapshotError{err, stoppedAt}
 	}
-	slices.SortStableFunc(list, func(a, b Snapshot) int { return a.Time.Compare(b.Time) })
-	return append(list, corrupt...), nil
+	return list, corrupt, err
 }
 
-var ignoredPattern = lazy.Regexp(`^Ignoring "([0-9a-f]{64})"`)
+// loadSoundSnapshots names each snapshot to restic, and leaves out each one at which restic has stopped.
+func (r *Repository) loadSoundSnapshots(ctx context.Context) (list []Snapshot, corrupt []string, err error) {
+	ids, err := r.fileIDs(ctx, "snapshots")
+	for len(ids) > 0 && err == nil {
+		batch := ids[:min(len(ids), maxArguments)]
+		var loaded []Snapshot
+		if loaded, _, err = r.loadSnapshots(ctx, batch); err == nil {
+			list, ids = append(list, loaded...), ids[len(batch):]
+		} else if stop, ok := errors.AsType[corruptSnapshotError](err); ok {
+			if i := slices.IndexFunc(batch, func(id string) bool { return strings.HasPrefix(id, stop.shortID) }); i >= 0 {
+				corrupt = append(corrupt, ids[i])
+				ids, err = slices.Delete(ids, i, i+1), nil
+			}
+		}
+	}
+	return list, corrupt, err
+}
 
-// isOmission recognizes the warnings with which restic skips sound snapshots and still exits with 0.
+// fileIDs lists the repository's files of one kind, such as "index", without reading them. The result is sorted.
+func (r *Repository) fileIDs(ctx context.Context, kind string) (ids []string, err error) {
+	_, err = r.attempt(ctx, command{args: []string{"list", kind}, isRead: true, onStdout: func(line string) {
+		if idPattern().MatchString(line) {
+			ids = append(ids, line)
+		}
+	}})
+	slices.Sort(ids)
+	return ids, err
+}
+
+var (
+	ignoredPattern  = lazy.Regexp(`^Ignoring "([0-9a-f]{64})"`)
+	unloadedPattern = lazy.Regexp(`^failed to load snapshot ([0-9a-f]{8})`)
+)
+
+// isOmission recognizes the messages about a snapshot that restic cannot load, but which may be sound.
+// Before version 0.20, restic then still exits with 0.
 func isOmission(line string) bool {
-	return strings.HasPrefix(line, "could not load snapshots") || strings.HasPrefix(line, "Ignoring ") && !corruptionPattern.MatchString(line)
+	isUnloaded := strings.HasPrefix(line, "Ignoring ") || unloadedPattern().MatchString(line)
+	return strings.HasPrefix(line, "could not load snapshots") || isUnloaded && !corruptionPattern.MatchString(line)
+}
+
+// soundIDs omits the corrupt snapshots.
+func soundIDs(list []Snapshot) (ids []string) {
+	for _, s := range list {
+		if !s.IsCorrupt {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
 }
 
 // decodeSnapshots reads one element at a time, because most of the text is unused statistics.
@@ -106,37 +175,4 @@ func decodeSnapshots(from io.Reader) (list []Snapshot, err error) {
 	}
 	_, err = decoder.Token()
 	return list, err
-}
-
-// Forget removes snapshots, but not their data. It is idempotent.
-func (r *Repository) Forget(ctx context.Context, ids []string) error {
-	if err := checkIDs(ids...); err != nil {
-		return err
-	}
-	for batch := range slices.Chunk(ids, maxArguments) {
-		out, err := r.locked(ctx, command{args: append([]string{"forget"}, batch...)})
-		if err != nil {
-			return err
-		}
-		// Before 0.19, restic exits with 0 even if the server refuses.
-		left, err := r.Snapshots(ctx, "")
-		if err != nil {
-			return err
-		}
-		for _, s := range left {
-			if slices.Contains(batch, s.ID) {
-				return out.explain(fmt.Errorf("cannot remove snapshot %.8s", s.ID), out.failedRequest, allowDeletion)
-			}
-		}
-	}
-	return nil
-}
-
-// Prune removes the data that no snapshot uses, and the caches that were unused for 30 days.
-func (r *Repository) Prune(ctx context.Context) error {
-	out, err := r.locked(ctx, command{args: []string{"prune", "--cleanup-cache"}})
-	if err == nil && strings.HasPrefix(out.failedRequest, "Remove(") {
-		return out.explain(errors.New("cannot remove unused data"), out.failedRequest, allowDeletion)
-	}
-	return err
 }
