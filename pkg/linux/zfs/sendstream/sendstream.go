@@ -41,8 +41,8 @@ const (
 	// The field drr_versioninfo has the kind of the stream in its two lowest bits, and the features above them.
 	singleSnapshot = 1
 	// harmlessFeatures has the values of DMU_BACKUP_FEATURE for spill blocks, embedded blocks, large structures,
-	// compression and encryption. It lacks deduplicated, resumed and redacted streams, which omit writes.
-	harmlessFeatures = 1<<2 | 1<<16 | 1<<17 | 1<<19 | 1<<22 | 1<<23 | 1<<24 | 1<<25 | 1<<27 | 1<<28 | 1<<29
+	// tiny directories, compression and encryption. It lacks deduplicated, resumed and redacted streams, which omit writes.
+	harmlessFeatures = 1<<2 | 1<<16 | 1<<17 | 1<<19 | 1<<22 | 1<<23 | 1<<24 | 1<<25 | 1<<27 | 1<<28 | 1<<29 | 1<<30
 )
 
 // guidOffsets has the position of drr_toguid in each type of record that can follow the first. That GUID proves

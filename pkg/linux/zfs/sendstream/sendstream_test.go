@@ -112,6 +112,13 @@ func TestStreamOfOtherSnapshotsFails(t *testing.T) {
 	}
 }
 
+// The flag 1<<30 is that of OpenZFS for tiny directories, which changes no record.
+func TestAHarmlessFeatureIsAccepted(t *testing.T) {
+	if _, err := rangesOf(bytes.NewReader(slices.Concat(begin(1|1<<32, 3, 0), last)), guids); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestUnknownFormsAreRefused(t *testing.T) {
 	for name, records := range map[string][][]byte{
 		"a filesystem":       {begin(1, 2, 0)},
