@@ -50,7 +50,8 @@ func (m cloneMove) begin(ctx context.Context, d zfs.Dataset, settings []zfs.Sett
 		values[s.Name] = s.Value
 	}
 	// Clone sets the size and canmount. A second reservation may not fit while both datasets exist.
-	for _, name := range []string{"volsize", "volblocksize", "canmount", "keylocation", "refreservation"} {
+	// ZFS lists the two counts as set on the dataset, but they are read-only.
+	for _, name := range []string{"volsize", "volblocksize", "canmount", "keylocation", "refreservation", "filesystem_count", "snapshot_count"} {
 		delete(values, name)
 	}
 	if !strings.HasPrefix(values["mountpoint"], "/") {
