@@ -40,7 +40,7 @@ func describeCommand() *cobra.Command {
 			return err
 		}
 		d, err := fleet.Describe(c.Context(), strings.TrimSpace(args[0]))
-		if d.ID == "" {
+		if d.ID == "" && len(d.History) == 0 {
 			return err
 		}
 		return errors.Join(printAs(out, d, func(w io.Writer, d dispatch.Description) error { return printDescription(w, d, time.Now()) }), err)
@@ -58,6 +58,33 @@ var exportMeanings = map[string]string{
 }
 
 func printDescription(w io.Writer, d dispatch.Description, now time.Time) error {
+	var parts [][][]string
+	if d.ID != "" {
+		parts = append(parts, append(stateRows(d), nil))
+	}
+	if len(d.History) > 0 {
+		parts = append(parts, historyRows(d.History))
+	}
+	if d.ID != "" {
+		parts = append(parts, protectionRows(d, now))
+	}
+	for _, rows := range parts {
+		if err := printRows(w, rows); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func historyRows(history []dispatch.Point) [][]string {
+	rows := [][]string{{"HISTORY", "PLACE", "DATA", "COMMAND"}}
+	for _, p := range history {
+		rows = append(rows, []string{printTime(p.Time), p.Place, p.Data, p.Command})
+	}
+	return append(rows, nil)
+}
+
+func stateRows(d dispatch.Description) [][]string {
 	rows := [][]string{{"Volume:", d.ID}}
 	if v := d.Volume; v != nil {
 		rows = append(rows, [][]string{
@@ -81,17 +108,20 @@ func printDescription(w io.Writer, d dispatch.Description, now time.Time) error 
 			rows = append(rows, []string{"Problem:", "it was restored without " + v.MissingFiles})
 		}
 	}
-	rows = append(rows, [][]string{
-		nil,
+	return rows
+}
+
+func protectionRows(d dispatch.Description, now time.Time) [][]string {
+	rows := [][]string{
 		{"If you lost it now, you could get back:"},
 		{"  Snapshot:", describeLastSnapshot(d, now)},
 		{"  Backup:", describeLastBackup(d, now)},
 		{"  Standby:", describeStandbyCopy(d, now)},
-	}...)
+	}
 	if d.BackupsError != "" {
 		rows = append(rows, []string{"  Warning:", "cannot list all backups: " + d.BackupsError})
 	}
-	return printRows(w, rows)
+	return rows
 }
 
 func describeLastSnapshot(d dispatch.Description, now time.Time) string {

@@ -22,15 +22,14 @@ func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
 	}
 }
 
-// leaves returns the commands below root that have no subcommands.
+// leaves returns the commands below root that are no mere groups.
 func leaves(root *cobra.Command) []*cobra.Command {
 	var list []*cobra.Command
 	for _, c := range root.Commands() {
-		if c.HasSubCommands() {
-			list = append(list, leaves(c)...)
-		} else {
+		if !help.IsGroup(c) {
 			list = append(list, c)
 		}
+		list = append(list, leaves(c)...)
 	}
 	return list
 }

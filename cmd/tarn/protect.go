@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/cli/client"
 	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
@@ -28,6 +29,7 @@ func protectCommand() *cobra.Command {
 	c.Flags().String(class.ParamBackups, "", help.Flag(class.ParamBackups))
 	c.Flags().Bool(class.ParamRebind, false, help.Flag(class.ParamRebind))
 	localAccess := c.Flags().Bool("local-access", false, help.Flag("local-access"))
+	yes := c.Flags().Bool("yes", false, help.Flag("yes"))
 	c.RunE = func(c *cobra.Command, args []string) error {
 		req.Volumes, req.Namespace = args, input.Word(req.Namespace)
 		if named, inNamespace := len(args) > 0, req.Namespace != ""; named && inNamespace || req.All == (named || inNamespace) {
@@ -45,6 +47,9 @@ func protectCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if err := withHosts(c, cfg, func(hosts *client.Hosts) error { return confirmLosses(c, hosts, req, *yes) }); err != nil {
+			return err
+		}
 		var list []report.Protection
 		_, err = callHosts(c, cfg, api.Protect, req, func(p report.Protection) {
 			if list = append(list, p); p.Warning != "" {
@@ -57,6 +62,15 @@ func protectCommand() *cobra.Command {
 		return errors.Join(printAs(out, list, printProtections), err)
 	}
 	return c
+}
+
+// confirmLosses asks only if a new schedule would destroy something.
+func confirmLosses(c *cobra.Command, hosts *client.Hosts, req provision.ProtectRequest, isConfirmed bool) error {
+	losses, err := lossesOfProtect(c, hosts, req)
+	if printWarnings(c, losses...); err != nil || len(losses) == 0 || isConfirmed {
+		return err
+	}
+	return confirmChange(c.Context(), "Type yes to shorten the schedule: ", "shorter schedule")
 }
 
 // printProtections writes the table of `tarn protect`.

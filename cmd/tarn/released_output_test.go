@@ -73,6 +73,7 @@ func sampleOutputs(t *testing.T) map[string]sampleOutput {
 		"tarn rollback":            {value: sampleResult(rollbackDialog.decide)},
 		"tarn snapshots":           of(printSnapshots, now, false),
 		"tarn snapshots -o wide":   of(printSnapshots, now, true),
+		"tarn snapshots create":    of(printTaken),
 		"tarn status":              of(statusScreen{}.print),
 		"tarn top":                 of(printTop, pageColumns, 1),
 		"tarn trash list":          of(printTrash),

@@ -113,12 +113,8 @@ func (d rollbackDialog) decide(ctx context.Context, p rollback.Proposal, apply a
 // restoreClaim returns the objects that restore the snapshot into a new volume, or "" if no claim can.
 func (d rollbackDialog) restoreClaim(p rollback.Proposal) (string, error) {
 	c := d.out.command
-	if s := p.Plan.Snapshot; s.Kind == report.KindScheduled || s.Kind == report.KindRebind {
+	if s := p.Plan.Snapshot; p.Source == nil || s.Kind != report.KindTarn {
 		return "", printParagraph(c.ErrOrStderr(), "To get a new volume instead, run `tarn clone "+s.Volume+" "+s.Name+"`.")
-	}
-	if p.Source == nil || p.Plan.Snapshot.Kind != report.KindTarn {
-		return "", printParagraph(c.ErrOrStderr(), "No claim can restore this snapshot. To get a new volume, copy "+p.Plan.Snapshot.Dataset+
-			" with `zfs send --raw --props` and `zfs receive -u`, and run `tarn adopt --name` on the copy.")
 	}
 	var claim strings.Builder
 	warnings, err := kube.WriteRestoreClaim(&claim, d.driver, *p.Source, p.Plan.Snapshot, d.classes)

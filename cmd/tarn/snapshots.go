@@ -24,6 +24,7 @@ import (
 
 func snapshotsCommand() *cobra.Command {
 	c := &cobra.Command{Use: "snapshots [VOLUME]", Args: cobra.MaximumNArgs(1)}
+	c.AddCommand(snapshotsCreateCommand())
 	flags := config.Bind(c.Flags())
 	out := bindOutput(c, formatWide)
 	namespace := c.Flags().StringP("namespace", "n", "", "list only the snapshots of claims in this namespace")

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -128,6 +129,9 @@ func emptyTrash(c *cobra.Command, hosts *client.Hosts, list []report.TrashEntry,
 	if err := printTrash(c.OutOrStdout(), list); err != nil {
 		return err
 	}
+	for _, e := range list {
+		printWarnings(c, lossOf(e))
+	}
 	if !confirmed {
 		if err := confirm(c.Context(), len(list)); err != nil {
 			return err
@@ -147,16 +151,28 @@ func emptyTrash(c *cobra.Command, hosts *client.Hosts, list []report.TrashEntry,
 	return failures
 }
 
+// lossOf names the data that goes with an entry, and that no backup can have.
+func lossOf(e report.TrashEntry) string {
+	data := "the data of " + nameOfVolume(e.Owner, e.ID)
+	if e.Reason == record.WasReplaced {
+		data += " from before its replacement"
+	}
+	if e.LastBackup.IsZero() {
+		return fmt.Sprintf("this destroys %s for good, and Tarn knows of no backup of it", data)
+	}
+	return fmt.Sprintf("this destroys %s, with all that was written after its last backup of %s", data, printTime(e.LastBackup))
+}
+
 // printTrash writes the table of `tarn trash list`.
 func printTrash(w io.Writer, list []report.TrashEntry) error {
-	rows := [][]string{{"VOLUME", "OWNER", "PROTOCOL", "SIZE", "USED", "DELETED", "EXPIRES", "UUID"}}
+	rows := [][]string{{"VOLUME", "OWNER", "PROTOCOL", "SIZE", "USED", "DELETED", "EXPIRES", "UUID", "REASON"}}
 	for _, e := range list {
 		used := volume.Size(e.UsedBytes).Rounded()
 		if e.Held {
 			used += " (held)"
 		}
 		rows = append(rows, []string{e.ID, orDash(e.Owner.String()), orDash(e.Protocol), volume.Size(e.SizeBytes).Rounded(), used,
-			printTime(e.Deleted), printTime(e.Expires), orDash(e.UUID)})
+			printTime(e.Deleted), printTime(e.Expires), orDash(e.UUID), orDash(string(e.Reason))})
 	}
 	return printRows(w, rows)
 }

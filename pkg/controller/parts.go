@@ -8,6 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/controller/offer"
 	"github.com/tarn-csi/tarn/pkg/controller/orphan"
+	"github.com/tarn-csi/tarn/pkg/controller/past"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
@@ -34,6 +35,9 @@ func (s *Service) Publisher() *publish.Publisher { return s.publisher }
 
 // Trash returns the part that keeps deleted volumes.
 func (s *Service) Trash() *trash.Bin { return s.bin }
+
+// Past returns the finder of earlier states.
+func (s *Service) Past() past.Finder { return s.provisioner.Past() }
 
 // Reclaimer returns the part that deletes volumes.
 func (s *Service) Reclaimer() *reclaim.Reclaimer { return s.reclaimer }

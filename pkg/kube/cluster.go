@@ -30,6 +30,8 @@ type PV struct {
 	Name, VolumeID string
 	// IsRetained is true if its claim is gone, and Kubernetes will not delete it.
 	IsRetained bool
+	// Claim is NAMESPACE/NAME while the PersistentVolume is bound.
+	Claim string
 }
 
 // ID returns the UID of the namespace kube-system, which lasts as long as the cluster.
@@ -65,7 +67,11 @@ func (c Cluster) PV(ctx context.Context, name string) (PV, error) {
 	if err := c.API.Get(ctx, volumesPath+name, &pv); err != nil || pv.Spec.CSI.Driver != c.Driver {
 		return PV{}, readError("PersistentVolume "+name, ignoreStatus(err, http.StatusNotFound))
 	}
-	return PV{name, pv.Spec.CSI.VolumeHandle, pv.Status.Phase == "Released" && pv.Spec.PersistentVolumeReclaimPolicy == "Retain"}, nil
+	found := PV{Name: name, VolumeID: pv.Spec.CSI.VolumeHandle, IsRetained: pv.Status.Phase == "Released" && pv.Spec.PersistentVolumeReclaimPolicy == "Retain"}
+	if claim := pv.Spec.ClaimRef; pv.Status.Phase == "Bound" {
+		found.Claim = volume.Owner{Namespace: claim.Namespace, Claim: claim.Name}.String()
+	}
+	return found, nil
 }
 
 // PVNames returns the names of the driver's PersistentVolumes by volume ID.

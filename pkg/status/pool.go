@@ -77,7 +77,7 @@ func examinePool(p report.Pool) Results {
 		r := rule("trash of "+name, when(true, TrashEvicted, "trash of "+name+" evicted", "pool %q needed space, so the deleted volume %s (%s, %s) was destroyed early",
 			p.Name, e.ID, cmp.Or(e.Owner.String(), "no claim"), volume.Size(e.UsedBytes).Rounded()))
 		if e.Snapshot != "" {
-			r = rule("trash of "+name, when(true, TrashEvicted, "trash of "+name+" evicted", "pool %q needed space, so the snapshot %s from before the rebind of volume %s was destroyed early",
+			r = rule("trash of "+name, when(true, TrashEvicted, "trash of "+name+" evicted", "pool %q needed space, so the snapshot %s of volume %s, which a rebind or a user had taken, was destroyed early",
 				p.Name, e.Snapshot, e.ID))
 		}
 		r.Key = "eviction " + e.UUID + e.Snapshot

@@ -85,6 +85,7 @@ var layers = [][]string{
 	// The parts of the controller.
 	{"pkg/controller/adopt", "pkg/controller/exchange", "pkg/controller/move", "pkg/controller/orphan", "pkg/controller/reassign", "pkg/controller/reconcile"},
 	{"pkg/controller/health", "pkg/controller/offer", "pkg/controller/provision", "pkg/controller/rollback", "pkg/controller/schedule", "pkg/controller/writeback"},
+	{"pkg/controller/past"},
 	{"pkg/controller/reclaim", "pkg/controller/snapshot"},
 	{"pkg/controller/trash"},
 	{"pkg/controller/destroy", "pkg/controller/publish"},

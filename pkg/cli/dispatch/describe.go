@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // repositoryTimeout keeps a hung backup target from hiding the rest of a description.
@@ -28,6 +30,8 @@ type Description struct {
 	// Backups lists what the repositories have of the volume, oldest first. BackupsError explains what it may lack.
 	Backups      []backup.Row `json:"backups"`
 	BackupsError string       `json:"backupsError,omitempty"`
+	// History has all that the claim can go back to, including the data of its earlier volumes.
+	History []Point `json:"history"`
 }
 
 // LastBackup returns the newest backup that is complete and undamaged, or nil.
@@ -41,12 +45,17 @@ func (d Description) LastBackup() *backup.Row {
 }
 
 // Describe returns the state of a volume, and all copies of its data. If name is the ID of a volume that is lost or
-// cannot be read, it returns the error together with the copies that remain. ID is empty after any other error.
+// cannot be read, it returns the error together with the copies that remain. So it does for a deleted claim, but without an ID.
 func (f *Fleet) Describe(ctx context.Context, name string) (d Description, err error) {
 	if d.ID, err = f.FindVolume(ctx, name); err == nil {
 		err = f.addVolume(ctx, &d)
 	} else if strings.Contains(name, "/") && slices.Contains(f.Pools, poolOf(name)) {
 		d.ID = name
+	} else if fault.Kind(err) == fault.NotFound {
+		if unread := f.addHistory(ctx, &d, name); len(d.History) > 0 {
+			err = errors.Join(fault.New(fault.NotFound, "%s has no volume now, but it has earlier data", volume.Printable(name)), unread)
+		}
+		return d, err
 	} else {
 		return d, err
 	}
@@ -57,7 +66,9 @@ func (f *Fleet) Describe(ctx context.Context, name string) (d Description, err e
 			err = errors.Join(err, unread)
 		}
 	}
-	f.addBackups(ctx, &d)
+	if unread := f.addHistory(ctx, &d, d.ID); err == nil {
+		err = unread
+	}
 	return d, err
 }
 
@@ -78,18 +89,33 @@ func (f *Fleet) addVolume(ctx context.Context, d *Description) error {
 	return nil
 }
 
-// addBackups reads the repositories, because the time on the volume stays when a backup is removed or damaged.
-func (f *Fleet) addBackups(ctx context.Context, d *Description) {
+// addHistory also sets the backups. It reads only the pool of a live volume, so that a hung pool elsewhere causes no delay.
+func (f *Fleet) addHistory(ctx context.Context, d *Description, name string) error {
+	pools, names, own := f.Pools, []string{name}, name
+	if d.ID != "" {
+		pools = []string{poolOf(d.ID)}
+	}
+	if v := d.Volume; v != nil {
+		own = v.UUID // a rebind changes the ID
+		names = distinct([]string{v.UUID, cmp.Or(v.Owner.String(), v.UUID)})
+	}
+	trash, trashErr := listPools(ctx, f, api.ListPoolTrash, pools...)
+	snapshots, snapshotsErr := listPools(ctx, f, api.ListSnapshots, pools...)
+	backups := f.listBackups(ctx, d, catalog.Selection{Names: names, IsConfined: d.Volume != nil, WithFormer: true})
+	d.History = historyOf(name, d.Volume, trash, snapshots, backups)
+	d.Backups = slices.DeleteFunc(backups, func(b backup.Row) bool { return d.Volume != nil && b.UUID != own })
+	return cmp.Or(trashErr, snapshotsErr)
+}
+
+// listBackups reads the repositories, because the time on the volume stays when a backup is removed or damaged.
+func (f *Fleet) listBackups(ctx context.Context, d *Description, selection catalog.Selection) []backup.Row {
 	ctx, cancel := context.WithTimeout(ctx, repositoryTimeout)
 	defer cancel()
-	name := d.ID
-	if d.Volume != nil {
-		name = d.Volume.UUID // a rebind changes the ID
-	}
-	r, err := Backups{f}.List(ctx, backup.Scope{Selection: catalog.Selection{Names: []string{name}, IsConfined: d.Volume != nil}}, nil)
+	r, err := Backups{f}.List(ctx, backup.Scope{Selection: selection}, nil)
 	if err != nil && !errors.Is(err, ErrNoTarget) {
 		r.Failures = append(r.Failures, err.Error())
 	}
-	d.Backups, d.BackupsError = append([]backup.Row{}, r.Backups...), strings.Join(r.Failures, "; ")
-	slices.SortStableFunc(d.Backups, func(a, b backup.Row) int { return a.Time.Compare(b.Time) })
+	d.BackupsError = strings.Join(r.Failures, "; ")
+	slices.SortStableFunc(r.Backups, func(a, b backup.Row) int { return a.Time.Compare(b.Time) })
+	return append([]backup.Row{}, r.Backups...)
 }

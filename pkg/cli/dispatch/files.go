@@ -11,12 +11,13 @@ import (
 	"github.com/tarn-csi/tarn/pkg/protect/browse"
 )
 
-// ReadSnapshotFiles accepts any name of a live volume. An error of receive ends the call.
+// ReadSnapshotFiles accepts any name of a live or deleted volume. An error of receive ends the call.
 func (f *Fleet) ReadSnapshotFiles(ctx context.Context, r browse.SnapshotRequest, receive func(browse.Piece) error) (err error) {
-	if r.VolumeID, err = f.FindVolume(ctx, r.VolumeID); err != nil {
+	var id string
+	if r.VolumeID, id, err = f.findAnyVolume(ctx, r.VolumeID); err != nil {
 		return err
 	}
-	h, err := f.hostOf(r.VolumeID)
+	h, err := f.hostOf(id)
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ type (
 // CountProtection returns the totals for a list of volumes.
 func CountProtection(list []api.Volume) (p Protection) {
 	for _, v := range list {
-		if v.Ephemeral {
+		if v.Ephemeral || v.WaitsFor != "" {
 			continue
 		}
 		p.Total++
@@ -72,8 +72,22 @@ func (f *Fleet) Overview(ctx context.Context, ofRouter []status.Problem) (Overvi
 	}
 	slices.SortStableFunc(o.Problems, func(a, b Problem) int { return cmp.Compare(a.Severity, b.Severity) })
 	volumes, unread := f.Volumes(ctx)
-	o.Claims = CountProtection(volumes)
+	o.Claims, o.Replacements = CountProtection(volumes), waitingReplacements(volumes)
 	return o, errors.Join(append(slices.DeleteFunc(errs, func(err error) bool { return errors.Is(unread, err) }), unread)...)
+}
+
+func waitingReplacements(list []api.Volume) (rows []overview.Replacement) {
+	for _, v := range list {
+		if v.WaitsFor == "" {
+			continue
+		}
+		row := overview.Replacement{Volume: v.WaitsFor, Copy: v.ID}
+		if i := slices.IndexFunc(list, func(live api.Volume) bool { return live.ID == v.WaitsFor }); i >= 0 {
+			row.Claim = list[i].Owner.String()
+		}
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 // ProblemRows returns the problems of one daemon for an Overview. The result is never nil.

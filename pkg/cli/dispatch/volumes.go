@@ -60,10 +60,11 @@ func (f *Fleet) applyRollback(ctx context.Context, r rollback.Request) (rollback
 
 // clone makes a volume from a scheduled snapshot, on the host of its source.
 func (f *Fleet) clone(ctx context.Context, r provision.CloneRequest) (_ provision.Cloned, err error) {
-	if r.Volume, err = f.FindVolume(ctx, r.Volume); err != nil {
+	var id string
+	if r.Volume, id, err = f.findAnyVolume(ctx, r.Volume); err != nil {
 		return provision.Cloned{}, err
 	}
-	return callFor(ctx, f, r.Volume, api.Clone, r)
+	return callFor(ctx, f, id, api.Clone, r)
 }
 
 // protect is like provision.Provisioner.Protect. It changes nothing unless each reachable host accepts the request.

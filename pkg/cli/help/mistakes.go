@@ -29,7 +29,7 @@ func (p Program) ExplainMistakes(root *cobra.Command) {
 	root.RemoveCommand(helpCommand)
 	helpCommand.Args = func(_ *cobra.Command, args []string) error {
 		topic, rest, err := root.Find(args)
-		if err != nil || !topic.HasSubCommands() {
+		if err != nil || !IsGroup(topic) {
 			return err
 		}
 		return topic.ValidateArgs(rest)
@@ -46,11 +46,14 @@ func (p Program) explainBelow(root *cobra.Command) {
 		return fmt.Errorf("unknown command %q: %s", args[0], p.adviseOnCommand(c, args[0]))
 	}
 	for _, c := range root.Commands() {
-		if c.HasSubCommands() {
+		if IsGroup(c) {
 			p.explainBelow(c)
 		}
 	}
 }
+
+// IsGroup reports whether the first argument of a command can only be a subcommand.
+func IsGroup(c *cobra.Command) bool { return c.HasSubCommands() && !strings.Contains(c.Use, " ") }
 
 func (p Program) adviseOnCommand(parent *cobra.Command, typed string) string {
 	var advice []string
@@ -95,7 +98,7 @@ func (p Program) explainFlag(c *cobra.Command, err error) error {
 }
 
 func (p Program) explainUnknownFlag(c *cobra.Command, unknown *pflag.NotExistError) error {
-	if c.HasSubCommands() {
+	if IsGroup(c) {
 		// A mistyped subcommand makes its valid flags look unknown, so it is the real mistake.
 		if err := c.ValidateArgs(c.Flags().Args()); err != nil {
 			return err
@@ -112,7 +115,7 @@ func (p Program) explainUnknownFlag(c *cobra.Command, unknown *pflag.NotExistErr
 		return fmt.Errorf("unknown flag: %s: use --%s", typed, nearest)
 	case !c.HasParent():
 		return fmt.Errorf("%w: begin with a command, as in %s or `%s version`", unknown, p.firstCommand(), p)
-	case c.HasSubCommands():
+	case IsGroup(c):
 		return fmt.Errorf("%w: add one of the commands that `%s --help` lists", unknown, c.CommandPath())
 	}
 	return referToHelp(c, unknown)

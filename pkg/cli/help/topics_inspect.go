@@ -19,7 +19,8 @@ pods.`,
 	}},
 	"describe": {
 		about: `Show the export and the conditions of a volume, and the age of its last snapshot,
-backup and standby copy.`,
+backup and standby copy. The history lists all that the claim can go back to, even if it
+is deleted, with the command for each.`,
 		examples: `{tarn} describe shop/data
 {tarn} describe shop/data --decision`,
 		tarn: variant{

@@ -20,11 +20,20 @@ var volumeTopics = map[string]topic{
 		summary: "Show or set the snapshots, backups and rebind of volumes",
 		about: `Set the parameters snapshots, backup, backups, rebind and localAccess of existing
 volumes, and print the result. Without these flags, the command only prints.`,
-		warning: `A shorter schedule destroys the snapshots or backups that it no longer keeps.`,
+		warning: `A shorter schedule destroys the snapshots or backups that it no longer keeps.
+The command lists them, and asks first.`,
 		examples: `{tarn} protect shop/data --snapshots hourly=24,daily=7
 {tarn} protect --namespace shop --backup offsite`,
 		tarn:   variant{about: needsDaemon, examples: `{tarn} protect --all`},
 		plugin: variant{about: needsSelection, examples: `{tarn} protect -A`},
+	},
+	"snapshots create": {
+		summary: "Take a snapshot now, such as before an upgrade",
+		about: `Take a snapshot of each selected volume, at one instant for the volumes of one pool.
+The workloads can keep running. The snapshot has what a power loss would leave.`,
+		examples: `{tarn} snapshots create shop/data --name before-upgrade
+{tarn} snapshots create --namespace shop --keep 30d`,
+		tarn: variant{about: needsDaemon},
 	},
 	"rollback": {
 		summary:  "Return an unused volume to one of its snapshots",
@@ -42,9 +51,9 @@ for confirmation.`,
 		tarn: variant{about: daemonIsOptional},
 	},
 	"clone": {
-		summary: "Make a new volume from a scheduled snapshot",
-		about: `Make a new volume from a scheduled snapshot, or from the snapshot tarn-import, and print
-its PersistentVolume and claim.
+		summary: "Make a new volume from a snapshot, or from the trash",
+		about: `Make a new volume from a snapshot, and print its PersistentVolume and claim. The snapshot
+tarn-trash is the last state of a volume in the trash.
 The source can stay in use. The new volume has its size and parameters, but no schedule
 and no backups. Repeat the command after an interruption, or to print the manifests
 again. ` + snapshotForms + `.`,

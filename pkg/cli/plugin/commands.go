@@ -12,6 +12,8 @@ const (
 	currentNamespace
 	// givenNamespace needs -n or -A.
 	givenNamespace
+	// oneNamespace is like givenNamespace, but has no -A.
+	oneNamespace
 	// optionalNamespace accepts -n, but has no default.
 	optionalNamespace
 	// onlyAll needs -A, because Tarn's command cannot select a namespace.
@@ -66,9 +68,10 @@ var commands = []command{
 	{path: "volumes", passed: "node/published problems sort/volumes pv-yaml storage-class/volumes" + formats, scope: currentNamespace, traits: inspects | inOldRouter},
 	{path: "top", passed: "count interval sort/top" + formats, scope: currentNamespace, traits: inspects | inOldRouter},
 	{path: "snapshots", operands: "[CLAIM]", passed: "sort/snapshots" + formats, scope: currentNamespace, traits: live | inspects},
+	{path: "snapshots create", operands: "[CLAIM...]", passed: "name/snapshot keep/snapshot" + formats, scope: oneNamespace, traits: live | needsRemote},
 	{path: "rollback", operands: "CLAIM SNAPSHOT", passed: "destroy-newer dry-run storage-class/blocked yes" + formats, traits: live},
 	{path: "clone", operands: "CLAIM SNAPSHOT", passed: "as/clone full storage-class", own: "apply pv-only", traits: live, run: (*call).clone},
-	{path: "protect", operands: "[CLAIM...]", passed: "all snapshots backup backups rebind local-access" + formats, scope: givenNamespace, traits: live},
+	{path: "protect", operands: "[CLAIM...]", passed: "all snapshots backup backups rebind local-access yes" + formats, scope: givenNamespace, traits: live},
 	{path: "import", operands: "[CLAIM...]", passed: "host/import", own: "from-class storage-class/import dry-run leave-snapshots undo finish", scope: givenNamespace, traits: needsRemote, run: (*call).importClaims},
 	{path: "backup password", traits: offline, run: (*call).printPassword},
 	{path: "backup init", passed: "target host accept" + formats},

@@ -88,7 +88,8 @@ func Root(signals chan<- os.Signal) *cobra.Command {
 	for _, spec := range commands {
 		group, name, isNested := strings.Cut(spec.path, " ")
 		if !isNested {
-			root.AddCommand(spec.build(spec.path, signals))
+			groups[group] = spec.build(spec.path, signals)
+			root.AddCommand(groups[group])
 			continue
 		}
 		if groups[group] == nil {
@@ -108,7 +109,7 @@ func (c command) build(name string, signals chan<- os.Signal) *cobra.Command {
 	built := &cobra.Command{Use: strings.TrimSpace(name + " " + c.operands), Args: c.checkOperands, ValidArgsFunction: c.completeOperand}
 	bindFlags(built.Flags(), c.passed, map[string][]string{PassedAnnotation: {"true"}})
 	bindFlags(built.Flags(), c.own, nil)
-	if c.scope != wholeCluster || c.path == "trash list" {
+	if c.scope != wholeCluster && c.scope != oneNamespace || c.path == "trash list" {
 		built.Flags().BoolP("all-namespaces", "A", false, "select the claims of all namespaces")
 	}
 	built.RunE = func(cmd *cobra.Command, args []string) error {

@@ -27,6 +27,8 @@ func (c *call) checkSelection() error {
 		return errors.New("this command cannot select a whole namespace: name the claims, or pass -A instead of -n")
 	case c.scope == onlyAll && !everywhere:
 		return errors.New("nothing is selected: name the claims, or pass -A")
+	case c.scope == oneNamespace && !hasNamespace:
+		return errors.New("nothing is selected: name the claims, or pass -n NAMESPACE")
 	case c.scope == givenNamespace && !everywhere && !hasNamespace && c.flag("from-class") == "":
 		return errors.New("nothing is selected: name the claims, or pass -n NAMESPACE or -A")
 	}

@@ -2,6 +2,7 @@ package class
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -45,6 +46,16 @@ func (p Policy) BackupRule() retention.Rule {
 	return cmp.Or(p.Backups, retention.Rule{Last: 3, Daily: 7, Weekly: 4, Monthly: 6})
 }
 
+// NoShorterThan returns p with schedules that keep all that those of an earlier policy keep.
+func (p Policy) NoShorterThan(earlier Policy) Policy {
+	p.Snapshots = p.Snapshots.AtLeast(earlier.Snapshots)
+	hadBackups := earlier.Backup != "" || !earlier.Backups.IsZero()
+	if longer := p.BackupRule().AtLeast(earlier.BackupRule()); hadBackups && longer != p.BackupRule() {
+		p.Backups = longer
+	}
+	return p
+}
+
 func normalizePolicy(word string) string {
 	if on, isBool := input.Bool(word); isBool && !on {
 		return PolicyOff
@@ -69,6 +80,16 @@ func PolicyChangeOf(sets ...map[string]string) PolicyChange {
 		}
 	}
 	return c
+}
+
+// WithoutSchedules returns mutable parameters without those that set a schedule.
+func WithoutSchedules(mutable map[string]string) map[string]string {
+	rest := maps.Clone(mutable)
+	maps.DeleteFunc(rest, func(typed, _ string) bool {
+		key := input.Key(typed, policyParameters)
+		return key == ParamSnapshots || key == ParamBackups
+	})
+	return rest
 }
 
 // Apply returns the changed policy of a volume with the given parameters, or fault.Invalid.

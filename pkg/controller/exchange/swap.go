@@ -97,16 +97,16 @@ func inheritance(out, in *record.Volume, generation uint64) ([]zfs.Setting, erro
 	marks, marksErr := record.VolumeSettings(name, in.UUID, params, out.Request.Capabilities, out.CreatedBytes)
 
 	now := in.Substitute().Time
-	restored := record.ReadRestored(in.Dataset).Replacing(out.UUID)
+	restored := record.ReadRestored(in.Dataset).Replacing(out.UUID).Retiring(out, in.UUID, now)
 	restored.IsUnused, restored.IsImported, restored.Last = false, false, now
 	assignment := out.Assignment()
 	assignment.Former = assignment.Cluster
 	claim, claimErr := record.ClaimSettings(record.ReadOwner(out.Dataset), assignment, restored)
 
 	last := out.Choice()
-	next := record.Choice{Cluster: last.Cluster, IsInformed: true}.Inheriting(last).Replacing(out.UUID, last.Number).Continuing(last.Continues...)
+	next := record.Choice{Cluster: last.Cluster, IsInformed: true}.Replacing(out.UUID, last.Number).Inheriting(last).Continuing(last.Continues...)
 	choice, choiceErr := next.Following(in.UUID, in.Choice(), generation).Settings()
-	policy, policyErr := in.ChangedPolicy(out.Policy, now)
+	policy, policyErr := in.ChangedPolicy(out.Policy.NoShorterThan(in.Policy), now)
 	identity, identityErr := record.NewIdentity(in.Dataset, volume.NewUUID())
 	return slices.Concat(marks, claim, choice, policy, identity, foreignProperties(out.Dataset)), errors.Join(nameErr, marksErr, claimErr, choiceErr, policyErr, identityErr)
 }

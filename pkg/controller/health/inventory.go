@@ -95,6 +95,9 @@ func (ob *Observer) Entry(p *pool.Pool, r *record.Volume, found record.Descendan
 		SizeBytes: r.SizeBytes, PublishedTo: []string{}, Clients: []string{}, Conditions: []volume.Condition{},
 	}
 	e.Protocol, e.Backup, e.MissingFiles = record.ProtocolOf(r.Dataset), backupOf(r), r.MissingFiles()
+	if r.IsWaitingCopy() {
+		e.WaitsFor = volume.ID{Pool: r.ID.Pool, Component: r.Substitute().ID}.String()
+	}
 	if record.HasKey(r.Dataset) {
 		k, _ := record.ReadKey(r.Dataset) // the volume's conditions report a damaged record
 		e.KMS, e.KeyID = k.Current.KMS, k.Current.KeyID

@@ -23,7 +23,7 @@ func (c creation) runFromSource(ctx context.Context, p *pool.Pool) (volume.Volum
 			return v, err
 		}
 	}
-	o, err := c.provisioner.loadOrigin(ctx, *c.from, !c.Params.Full)
+	o, err := c.loadSource(ctx)
 	if err == nil && c.request.scheduled != "" {
 		err = c.selectScheduled(ctx, o)
 	}
@@ -63,6 +63,13 @@ func (c creation) runFromSource(ctx context.Context, p *pool.Pool) (volume.Volum
 	}
 	defer release()
 	return c.createLinkedClone(ctx, p, o)
+}
+
+func (c creation) loadSource(ctx context.Context) (*origin, error) {
+	if c.request.deleted != nil {
+		return originOf(c.request.deleted), nil
+	}
+	return c.provisioner.loadOrigin(ctx, *c.from, !c.Params.Full)
 }
 
 // withSourceParams returns a copy of c. In the copy, each parameter that the request omits

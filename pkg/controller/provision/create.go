@@ -32,8 +32,10 @@ type CreateRequest struct {
 	Assignment record.Assignment
 	Restored   record.Restored
 	Choice     record.Choice
-	// scheduled is empty, or names the scheduled snapshot or the safety snapshot of the source volume that provides the data.
+	// scheduled is empty, or names the snapshot of the source volume that provides the data.
 	scheduled string
+	// deleted is the source volume if that is no longer live. Its ID can be another volume's by now.
+	deleted *record.Volume
 }
 
 // Create creates a volume but does not export it. If an earlier call has already created a

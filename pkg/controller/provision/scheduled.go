@@ -10,16 +10,16 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/past"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // CloneRequest holds the arguments of CloneScheduled.
 type CloneRequest struct {
-	// Volume is any name of a volume, and Snapshot is the short or full name of one of its scheduled snapshots,
-	// or of the safety snapshot of its import.
+	// Volume and Snapshot are the arguments of past.Finder.Find.
 	Volume   string `json:"volume"`
 	Snapshot string `json:"snapshot"`
 	// As is the new claim, as CLAIM, NAMESPACE/CLAIM or NAMESPACE/. It can be empty.
@@ -34,14 +34,26 @@ type Cloned struct {
 	Existed bool `json:"existed,omitempty"`
 }
 
-// CloneScheduled creates a volume from a scheduled snapshot, or from the safety snapshot of an import. The
-// volume has the current size and parameters of its source, but no policy. A retry returns the same volume.
+// Past returns the finder with which CloneScheduled selects its source.
+func (pr *Provisioner) Past() past.Finder {
+	return past.Finder{ZFS: pr.cfg.ZFS, Pools: pr.pools, Bin: pr.bin}
+}
+
+// CloneScheduled creates a volume from any state that past.Finder finds. The volume has the current size and
+// parameters of its source, but no policy. A retry returns the same volume.
 func (pr *Provisioner) CloneScheduled(ctx context.Context, req CloneRequest) (Cloned, error) {
-	source, err := pr.findVolume(ctx, req.Volume)
+	from, err := pr.Past().Find(ctx, req.Volume, req.Snapshot)
+	source := from.Volume
+	if name, isLasting := req.lastingName(source); isLasting && fault.Kind(err) == fault.NotFound {
+		from.Snapshot.Name, err = name, nil // a retry finds its volume even if the snapshot has expired since
+	}
+	if err == nil && source.Trash != nil && from.Snapshot.VolumeDeleted { // the clone could otherwise evict its own source
+		err = pr.bin.HoldForCopy(ctx, source)
+	}
 	if err != nil {
 		return Cloned{}, err
 	}
-	create, err := req.createRequest(source)
+	create, err := req.createRequest(from)
 	if err != nil {
 		return Cloned{}, err
 	}
@@ -61,37 +73,39 @@ func (pr *Provisioner) CloneScheduled(ctx context.Context, req CloneRequest) (Cl
 	return Cloned{v, missing == nil}, nil
 }
 
-// snapshotOf returns the short name of the requested snapshot, and the part that it has in the name of a clone.
-func (req CloneRequest) snapshotOf(source *record.Volume) (name string, key any, _ error) {
-	name = strings.TrimSpace(req.Snapshot)
-	of, short, isFull := zfs.CutSnapshot(name)
-	if isFull {
+// lastingName returns the short name of the requested snapshot if that name alone determines the clone. source can be nil.
+func (req CloneRequest) lastingName(source *record.Volume) (string, bool) {
+	name := strings.TrimSpace(req.Snapshot)
+	if of, short, isFull := strings.Cut(name, "@"); isFull && source != nil && slices.Contains([]string{"", source.ID.String(), source.Dataset.Name}, of) {
 		name = short
 	}
-	isOfSource := !isFull || slices.Contains([]string{"", source.ID.String(), source.Dataset.Name}, of)
-	switch at, isScheduled := record.ScheduledTime(name); {
-	case isOfSource && isScheduled:
-		return record.ScheduledName(at), at.Unix(), nil
-	case isOfSource && name == record.ImportSnapshot:
-		return name, name, nil
-	}
-	return "", nil, fault.New(fault.Invalid, "%q is not a scheduled snapshot of this volume, or its snapshot %s: use such a snapshot from `tarn snapshots %s`",
-		volume.Printable(req.Snapshot), record.ImportSnapshot, source.ID)
+	return name, source != nil && !strings.Contains(name, "@") && (record.IsScheduled(name) || name == record.ImportSnapshot)
 }
 
-// needsCopy reports whether a snapshot is copied even without --full. A linked clone of the safety snapshot would block
-// the undo of the import, and outlast its finish. A copy would lose a key that the administrator manages, though.
-func needsCopy(source *record.Volume, snapshot string) bool {
+// keyOf returns the part that a snapshot has in the name of a clone. Another tool can use a name again.
+func keyOf(from past.State) any {
+	s := from.Snapshot
+	switch at, isScheduled := record.ScheduledTime(s.Name); {
+	case s.Given == record.TrashLabel && from.Volume.Trash != nil: // each day has another snapshot of the same state
+		return from.Volume.Trash.At.UnixNano()
+	case isScheduled:
+		return at.Unix()
+	case s.Name == record.ImportSnapshot:
+		return s.Name
+	}
+	return s.GUID
+}
+
+// needsCopy reports whether a snapshot is copied even without --full. A linked clone would keep another tool from removing
+// its snapshot, and would block the undo of an import. A copy would lose a key that the administrator manages, though.
+func needsCopy(source *record.Volume, s report.SnapshotEntry) bool {
 	hasAdminKey := source.Dataset.EncryptionRoot() == source.Dataset.Name && !source.Params.Encrypted
-	return snapshot == record.ImportSnapshot && !hasAdminKey
+	return (s.Name == record.ImportSnapshot || s.Kind == report.KindForeign) && !hasAdminKey
 }
 
-func (req CloneRequest) createRequest(source *record.Volume) (CreateRequest, error) {
-	snapshot, key, err := req.snapshotOf(source)
-	if err != nil {
-		return CreateRequest{}, err
-	}
-	req.Full = req.Full || needsCopy(source, snapshot)
+func (req CloneRequest) createRequest(from past.State) (CreateRequest, error) {
+	source, key := from.Volume, keyOf(from)
+	req.Full = req.Full || needsCopy(source, from.Snapshot)
 	like, why := source.Recoverable()
 	if why != "" {
 		return CreateRequest{}, fault.New(fault.Precondition, "cannot clone volume %s: %s", source.ID, why)
@@ -106,11 +120,17 @@ func (req CloneRequest) createRequest(source *record.Volume) (CreateRequest, err
 	params.Pool, params.Full = source.ID.Pool, req.Full
 	params.Encryption = class.Encryption{} // the default is the source's current KMS
 	params.ZFS = class.Merge(accessProperties(source), params.ZFS)
-	return CreateRequest{
+	create := CreateRequest{
 		Name: owner.Volume, Size: volume.Range{RequiredBytes: source.ClaimedBytes()}, Capabilities: like.Capabilities,
 		Parameters: class.Merge(params.Canonical(), record.OwnerParameters(owner)), Mutable: mutableOf(source),
-		Source: volume.Source{VolumeID: source.ID.String()}, scheduled: snapshot,
-	}, nil
+		Source: volume.Source{VolumeID: source.ID.String()}, scheduled: from.Snapshot.Name,
+	}
+	if from.Snapshot.Kind == report.KindTarn {
+		create.Source, create.scheduled = volume.Source{SnapshotID: from.Snapshot.ID}, ""
+	} else if from.Snapshot.VolumeDeleted {
+		create.deleted = source
+	}
+	return create, nil
 }
 
 // owner returns the claim of the new volume.

@@ -75,6 +75,14 @@ func (o *origin) setSnapshot(d zfs.Dataset) {
 	o.data = d.Bytes("referenced")
 }
 
+func originOf(rec *record.Volume) *origin {
+	return &origin{
+		label: "volume " + rec.ID.String(), pool: rec.ID.Pool, dataset: rec.Dataset.Name, uuid: rec.UUID,
+		params: rec.Params, caps: rec.Request.Capabilities, bytes: rec.SizeBytes, claimed: rec.ClaimedBytes(), data: rec.Dataset.Bytes("referenced"),
+		unused: record.IsUnused(rec.Dataset), snapshotBytes: room.SnapshotBytes(rec.Dataset),
+	}
+}
+
 // loadOrigin reads the snapshot or volume from which a new volume is created. It returns
 // fault.NotFound if this source does not exist. holdsLock must be true if the caller has locked the
 // source volume.
@@ -84,11 +92,7 @@ func (pr *Provisioner) loadOrigin(ctx context.Context, id sourceID, holdsLock bo
 		if err != nil {
 			return nil, err
 		}
-		return &origin{
-			label: "volume " + id.volume.String(), pool: id.volume.Pool, dataset: rec.Dataset.Name, uuid: rec.UUID,
-			params: rec.Params, caps: rec.Request.Capabilities, bytes: rec.SizeBytes, claimed: rec.ClaimedBytes(), data: rec.Dataset.Bytes("referenced"),
-			unused: record.IsUnused(rec.Dataset), snapshotBytes: room.SnapshotBytes(rec.Dataset),
-		}, nil
+		return originOf(rec), nil
 	}
 	n, err := pr.snapshots.Find(ctx, volume.SnapshotID{Volume: id.volume, Component: id.snapshot}, holdsLock)
 	if err != nil {

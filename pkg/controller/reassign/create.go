@@ -149,8 +149,8 @@ func (g *Registry) adjust(ctx context.Context, id volume.ID, w Wish) (volume.Vol
 		}
 		return r.Describe(), nil
 	})
-	if err == nil && len(w.Mutable) > 0 {
-		err = g.provisioner.Modify(ctx, v.ID, w.Mutable)
+	if mutable := class.WithoutSchedules(w.Mutable); err == nil && len(mutable) > 0 { // the reassignment has set those
+		err = g.provisioner.Modify(ctx, v.ID, mutable)
 	}
 	if err == nil && v.CapacityBytes < w.Size.RequiredBytes {
 		v.CapacityBytes, _, err = g.provisioner.Expand(ctx, provision.ExpandRequest{VolumeID: v.ID, Size: w.Size})

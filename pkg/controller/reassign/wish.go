@@ -83,5 +83,6 @@ func (g *Registry) destinationFor(w Wish, r *record.Volume, order Order) (to des
 	to.assignment.Turn = order.Turn
 	to.caps = class.CanonicalCaps(to.params, w.Capabilities)
 	to.policy, err = g.provisioner.PolicyAfter(r, class.PolicyChangeOf(w.Parameters, w.Mutable))
+	to.policy = to.policy.NoShorterThan(r.Policy)
 	return to, err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
@@ -28,6 +29,8 @@ type Choice struct {
 	Source string `json:"source,omitempty"`
 	// Obeyed has each annotation that a manifest of the claim has had, with the cluster that has first obeyed it.
 	Obeyed map[string]string `json:"obeyed,omitempty"`
+	// Discarded is the time at which a user has given the volume up. A claim then gets it only if a user names it.
+	Discarded time.Time `json:"discarded,omitzero"`
 }
 
 // These limits keep the property below maxProperty, also within a Note.
@@ -133,4 +136,10 @@ func (r *Volume) Choice() Choice {
 // NeedsChoice reports whether a later claim or a restore can ask for the volume.
 func (r *Volume) NeedsChoice() bool {
 	return ReadOwner(r.Dataset).Claim != "" && (r.Policy.Rebind || r.Policy.Backup != "")
+}
+
+// DiscardChoice returns the choice that records a discard. It replaces no other volume. generation is that of the pool.
+func (r *Volume) DiscardChoice(generation uint64, now time.Time) Choice {
+	next := Choice{}.Following(r.UUID, r.Choice(), generation)
+	return Choice{Number: next.Number, Cluster: next.Cluster, Source: next.Source, Discarded: now.UTC().Truncate(time.Second)}
 }

@@ -78,6 +78,8 @@ type backupMark struct {
 	Missed time.Time `json:"missed,omitzero"`
 	// IsBehind is true if the backup of Missed is from before a promotion.
 	IsBehind bool `json:"behind,omitempty"`
+	// Claim is the one that the volume had at that time. It is empty before version 0.7.0.
+	Claim string `json:"claim,omitempty"`
 }
 
 // backupMark returns the zero value unless the property belongs to the volume and its current target.
@@ -91,6 +93,12 @@ func (r *Volume) backupMark() backupMark {
 
 // LastBackup returns the time of the volume's last backup to its current target, or the zero time.
 func (r *Volume) LastBackup() time.Time { return r.backupMark().Time }
+
+// HasMovedSinceBackup reports whether the volume has got another claim since its last backup.
+func (r *Volume) HasMovedSinceBackup() bool {
+	claim := r.backupMark().Claim
+	return claim != "" && claim != ReadOwner(r.Dataset).String()
+}
 
 // MissedBackup returns the time of the last backup that the volume had not recorded when Tarn found it in the
 // repository, or the zero time. After the promotion of a standby, such a backup can have newer data than the volume.
@@ -118,7 +126,7 @@ func (r *Volume) BackupSetting(last time.Time, missed MissedBackup) (zfs.Setting
 	if missed.IsBeforePromotion || !missed.Time.IsZero() && !m.IsBehind {
 		m.Missed, m.IsBehind = missed.Time.UTC(), missed.IsBeforePromotion
 	}
-	m.UUID, m.Target, m.Time = r.UUID, r.Policy.Backup, last.UTC()
+	m.UUID, m.Target, m.Time, m.Claim = r.UUID, r.Policy.Backup, last.UTC(), ReadOwner(r.Dataset).String()
 	return jsonSetting(volume.PropBackup, m)
 }
 

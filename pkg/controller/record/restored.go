@@ -16,7 +16,28 @@ type Restored struct {
 	Backup string `json:"backup"`
 	// Predecessors starts with the UUID of that backup's volume, and continues with the other volumes that this one replaces.
 	Predecessors []string `json:"predecessors"`
+	// Retired lists the volumes that exchanges have taken from the claim since version 0.7.0, the most recent first.
+	Retired []Retirement `json:"retired,omitempty"`
 	Use
+}
+
+// Retirement records that an exchange has replaced a volume. It lets the backups of that volume expire.
+type Retirement struct {
+	UUID string    `json:"uuid"`
+	At   time.Time `json:"at"`
+	// Number is that of the volume's last choice. A higher one shows that a claim has got the volume back.
+	Number uint64 `json:"number,omitempty"`
+}
+
+// maxRetired keeps the property below maxProperty. The backups of any earlier volumes stay.
+const maxRetired = 10
+
+// Retiring returns r with the retirements of the volume out, and with that of out itself. uuid is that of r's volume.
+func (r Restored) Retiring(out *Volume, uuid string, at time.Time) Restored {
+	earlier := slices.DeleteFunc(ReadRestored(out.Dataset).Retired, func(other Retirement) bool { return other.UUID == uuid })
+	r.Retired = append([]Retirement{{UUID: out.UUID, At: at.UTC().Truncate(time.Second), Number: out.Choice().Number}}, earlier...)
+	r.Retired = r.Retired[:min(len(r.Retired), maxRetired)]
+	return r
 }
 
 // Use shows whether a volume has served its claim. Version 0.4.0 neither sets nor keeps it, so the zero value proves nothing.

@@ -8,14 +8,19 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// MaxSavepoints keeps volume.PropSavepoints below maxProperty.
-const MaxSavepoints = 100
+// These limits keep volume.PropSavepoints below maxProperty. MaxLabeled counts the savepoints that have a label.
+const MaxSavepoints, MaxLabeled, MaxLabel = 100, 20, 40
 
-// Savepoint is the snapshot of a volume from before a rebind. It has the name of a scheduled snapshot, so that
-// version 0.4.0 also copies it, clones it, and destroys it with its volume.
+// TrashLabel is the label of a savepoint with the last state of a volume in the trash.
+const TrashLabel = "tarn-trash"
+
+// Savepoint is a snapshot that expires at a fixed time. A rebind or a user takes it. It has the name of a scheduled
+// snapshot, so it is copied to a standby and destroyed with its volume like those.
 type Savepoint struct {
 	At    time.Time `json:"at"`
 	Until time.Time `json:"until"`
+	// Label is the name by which users know the snapshot. It is empty for that of a rebind.
+	Label string `json:"label,omitempty"`
 }
 
 // Name returns the short name of the snapshot.
@@ -50,7 +55,16 @@ func (s Savepoints) Setting() (zfs.Setting, error) { return jsonSetting(volume.P
 
 // Has reports whether a short name is that of a savepoint.
 func (s Savepoints) Has(name string) bool {
-	return slices.ContainsFunc(s.Kept, func(kept Savepoint) bool { return kept.Name() == name })
+	_, exists := s.Find(name)
+	return exists
+}
+
+// Find returns the savepoint that has a short name.
+func (s Savepoints) Find(name string) (Savepoint, bool) {
+	if i := slices.IndexFunc(s.Kept, func(kept Savepoint) bool { return kept.Name() == name }); i >= 0 {
+		return s.Kept[i], true
+	}
+	return Savepoint{}, false
 }
 
 // Without returns s without the savepoint that has a short name.

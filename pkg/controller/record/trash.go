@@ -18,7 +18,24 @@ type TrashMark struct {
 	Until time.Time `json:"until"`
 	// IsClaimed is true once a new claim has found the volume in the trash.
 	IsClaimed bool `json:"claimed,omitempty"`
+	// Reason is empty in a mark from before version 0.7.0.
+	Reason TrashReason `json:"reason,omitempty"`
 }
+
+// TrashReason says why a volume is in the trash. Commands print it.
+type TrashReason string
+
+// These values are stored.
+const (
+	// WasDeleted means that the orchestrator has deleted the volume.
+	WasDeleted TrashReason = "deleted"
+	// WasReplaced means that an exchange has given the volume's ID to other data.
+	WasReplaced TrashReason = "replaced"
+	// WasDiscarded means that a user has given up a restored copy.
+	WasDiscarded TrashReason = "discarded"
+	// HasVanished means that a standby no longer finds the volume on its source.
+	HasVanished TrashReason = "vanished"
+)
 
 // Setting returns the property that stores m.
 func (m TrashMark) Setting() (zfs.Setting, error) { return jsonSetting(volume.PropDeleted, m) }

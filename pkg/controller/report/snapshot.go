@@ -1,8 +1,12 @@
 package report
 
 import (
+	"cmp"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -23,6 +27,9 @@ type SnapshotEntry struct {
 	VolumeSnapshot record.SnapshotObject `json:"volumeSnapshot,omitzero"`
 	Group          string                `json:"group,omitempty"`
 	Created        time.Time             `json:"created"`
+	// Given is the name that a user has given a snapshot of KindManual. Only that kind and KindRebind have Expires.
+	Given   string    `json:"givenName,omitempty"`
+	Expires time.Time `json:"expires,omitzero"`
 	// UsedBytes is the space that destroying only this snapshot would free. DataBytes is all the data
 	// that it refers to.
 	UsedBytes int64 `json:"usedBytes"`
@@ -50,21 +57,42 @@ const (
 	KindScheduled = "scheduled"
 	// KindRebind is the state of a volume before a rebind.
 	KindRebind = "rebind"
+	// KindManual is a snapshot from `tarn snapshots create`, or the last state of a volume in the trash.
+	KindManual = "manual"
 	// KindBackup is the source of a running backup.
 	KindBackup = "backup"
 	// KindBookmark is a bookmark of a backup or of another tool.
 	KindBookmark = "bookmark"
 )
 
-// Label returns the name that users know: that of the VolumeSnapshot if it is recorded.
-func (e SnapshotEntry) Label() string {
-	if e.VolumeSnapshot.Name != "" {
-		return e.VolumeSnapshot.Name
-	}
-	return e.Name
-}
+// Label returns the name that users know: the one that they have given it or its VolumeSnapshot, if that is recorded.
+func (e SnapshotEntry) Label() string { return cmp.Or(e.VolumeSnapshot.Name, e.Given, e.Name) }
 
 // IsRestorable reports whether users can get data back from the snapshot. The other kinds are Tarn's own bookkeeping.
 func (e SnapshotEntry) IsRestorable() bool {
-	return e.Kind == KindTarn || e.Kind == KindScheduled || e.Kind == KindRebind || e.Kind == KindForeign
+	return e.Kind == KindTarn || e.Kind == KindScheduled || e.Kind == KindRebind || e.Kind == KindManual || e.Kind == KindForeign
+}
+
+// FindSnapshot returns the index of the one snapshot to which a command's argument refers.
+func FindSnapshot(id volume.ID, entries []SnapshotEntry, name string) (int, error) {
+	var matches []string
+	at := 0
+	for i, e := range entries {
+		names := []string{e.Name, "@" + e.Name, e.Volume + "@" + e.Name, e.Dataset, e.Label()}
+		if o := e.VolumeSnapshot; o.Name != "" {
+			names = append(names, o.Name, o.Namespace+"/"+o.Name)
+		}
+		isNamedAsInCSI := e.Kind == KindTarn && (e.ID == name || e.Name == volume.NameComponent(name))
+		isNamed := slices.Contains(names, name) || isNamedAsInCSI
+		if isNamed && e.IsRestorable() {
+			at, matches = i, append(matches, "@"+e.Name)
+		}
+	}
+	switch len(matches) {
+	case 0:
+		return 0, fault.New(fault.NotFound, "volume %s has no snapshot %q: use a snapshot of the kind tarn, scheduled, manual, rebind or foreign from `tarn snapshots %s`", id, volume.Printable(name), id)
+	case 1:
+		return at, nil
+	}
+	return 0, fault.New(fault.Invalid, "%q matches several snapshots of volume %s: use one of %s", volume.Printable(name), id, strings.Join(matches, ", "))
 }

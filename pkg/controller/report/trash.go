@@ -3,6 +3,7 @@ package report
 import (
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -17,6 +18,10 @@ type TrashEntry struct {
 	UsedBytes int64        `json:"usedBytes"`
 	Deleted   time.Time    `json:"deleted,omitzero"`
 	Expires   time.Time    `json:"expires,omitzero"`
+	// Reason is empty if a version before 0.7.0 has moved the volume to the trash.
+	Reason record.TrashReason `json:"reason,omitempty"`
+	// LastBackup is the time of the volume's last backup, which may have been removed since. It is zero without one.
+	LastBackup time.Time `json:"lastBackup,omitzero"`
 	// Held is true if the dataset cannot be destroyed, because it has snapshots, clones or child
 	// datasets.
 	Held bool `json:"held"`

@@ -48,6 +48,8 @@ type Entry struct {
 	Access     Access             `json:"access,omitzero"`
 	// MissingFiles names the files that the volume's restore has left out.
 	MissingFiles string `json:"missingFiles,omitempty"`
+	// WaitsFor is the ID of the volume that this one is to replace, or empty.
+	WaitsFor string `json:"waitsFor,omitempty"`
 	// Created is the time of the dataset, and Schedule the parameter snapshots. Only an inventory has them.
 	Created  time.Time `json:"-"`
 	Schedule string    `json:"-"`

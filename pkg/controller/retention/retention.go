@@ -67,3 +67,20 @@ func (r Rule) Keep(times []time.Time) []bool {
 	}
 	return keep
 }
+
+// AtLeast returns the rule that keeps all that r or other keeps. A zero rule adds nothing.
+func (r Rule) AtLeast(other Rule) Rule {
+	return Rule{
+		Last: max(r.Last, other.Last), Hourly: max(r.Hourly, other.Hourly), Daily: max(r.Daily, other.Daily),
+		Weekly: max(r.Weekly, other.Weekly), Monthly: max(r.Monthly, other.Monthly), Yearly: max(r.Yearly, other.Yearly),
+	}
+}
+
+// Reach returns an upper bound of the time that the rule covers if each period has an item. It is 0 without a period.
+func (r Rule) Reach() (longest time.Duration) {
+	const forEver = 200 * 366 * day // a time.Duration overflows after 292 years
+	for _, p := range r.periods() {
+		longest = max(longest, min(time.Duration(p.count), forEver/p.longest)*p.longest)
+	}
+	return longest
+}

@@ -65,7 +65,7 @@ func (p Plan) Check(destroyNewer bool) error {
 	reasons := slices.Clone(p.Refusals)
 	var lost []string
 	for _, n := range p.Newer {
-		if slices.Contains([]string{report.KindScheduled, report.KindRebind, report.KindForeign, report.KindBookmark}, n.Kind) {
+		if slices.Contains([]string{report.KindScheduled, report.KindRebind, report.KindManual, report.KindForeign, report.KindBookmark}, n.Kind) {
 			lost = append(lost, n.Name)
 		}
 	}
@@ -121,7 +121,7 @@ func (rv *Reverter) inspect(ctx context.Context, id volume.ID, name string) (s s
 	if err != nil {
 		return s, err
 	}
-	at, err := findTarget(id, entries, name)
+	at, err := report.FindSnapshot(id, entries, name)
 	if err != nil {
 		return s, err
 	}
@@ -157,43 +157,6 @@ func (rv *Reverter) history(ctx context.Context, p *pool.Pool, v *record.Volume)
 		entries[i] = snapshot.EntryOf(p.Layout, of, d)
 	}
 	return history, entries, nil
-}
-
-// FindSnapshot returns the snapshot of a volume to which a value of Target.Snapshot refers.
-func (rv *Reverter) FindSnapshot(ctx context.Context, p *pool.Pool, v *record.Volume, name string) (none report.SnapshotEntry, _ error) {
-	_, entries, err := rv.history(ctx, p, v)
-	if err != nil {
-		return none, err
-	}
-	at, err := findTarget(v.ID, entries, name)
-	if err != nil {
-		return none, err
-	}
-	return entries[at], nil
-}
-
-// findTarget returns the index of the one snapshot to which a command's argument refers.
-func findTarget(id volume.ID, entries []report.SnapshotEntry, name string) (int, error) {
-	var matches []string
-	at := 0
-	for i, e := range entries {
-		names := []string{e.Name, "@" + e.Name, e.Volume + "@" + e.Name, e.Dataset}
-		if o := e.VolumeSnapshot; o.Name != "" {
-			names = append(names, o.Name, o.Namespace+"/"+o.Name)
-		}
-		isNamedAsInCSI := e.Kind == report.KindTarn && (e.ID == name || e.Name == volume.NameComponent(name))
-		isNamed := slices.Contains(names, name) || isNamedAsInCSI
-		if isNamed && e.IsRestorable() {
-			at, matches = i, append(matches, "@"+e.Name)
-		}
-	}
-	switch len(matches) {
-	case 0:
-		return 0, fault.New(fault.NotFound, "volume %s has no snapshot %q: use a snapshot of the kind tarn, scheduled, rebind or foreign from `tarn snapshots %s`", id, volume.Printable(name), id)
-	case 1:
-		return at, nil
-	}
-	return 0, fault.New(fault.Invalid, "%q matches several snapshots of volume %s: use one of %s", volume.Printable(name), id, strings.Join(matches, ", "))
 }
 
 // obstacleOf returns the reason why a rollback must not destroy a snapshot, or "". A hidden snapshot

@@ -35,7 +35,7 @@ func (g *Guard) Admit(ctx context.Context, p *pool.Pool, compute NeedsFunc) (rel
 	all, release := admitted.Add(needs[p]), func() { admitted.Add(-needs[p]) }
 	s, err := g.Measure(ctx, p)
 	if usable := s.expected() - s.floor() - metadataBytes; err == nil && all > usable {
-		err = fault.New(fault.Exhausted, "%w: the request needs %s, but pool %s has only %s beside the deleted volumes with rebind and their snapshots: free up space, run `tarn trash empty`, or request a smaller size",
+		err = fault.New(fault.Exhausted, "%w: the request needs %s, but pool %s has only %s beside the deleted volumes with rebind and their snapshots: free up space, or request a smaller size; `tarn trash list` shows what the trash takes",
 			zfs.ErrNoSpace, rounded(needs[p]), p.Name, rounded(usable-all+needs[p]))
 	}
 	if err != nil {

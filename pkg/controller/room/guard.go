@@ -196,10 +196,10 @@ func (l *Lease) admit(ctx context.Context, plannedBytes int64) (reading, error) 
 
 func rounded(bytes int64) string { return volume.Size(max(bytes, 0)).Rounded() }
 
-// advice ends each error. It names the trash, which no job of unknown size may empty.
+// advice ends each error. It does not recommend emptying the trash, which can have the only copy of a claim's data.
 func (g *Guard) advice(p *pool.Pool) string {
 	if g.hasTrash(p) {
-		return "free up space or run `tarn trash empty`"
+		return "free up space; `tarn trash list` shows what the trash takes"
 	}
 	return "free up space"
 }

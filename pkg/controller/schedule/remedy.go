@@ -31,7 +31,7 @@ func remedy(all map[string]series) string {
 		for _, t := range s.times[:min(len(s.times), maxNamed)] {
 			names = append(names, record.ScheduledName(t))
 		}
-		text += fmt.Sprintf("; the snapshots of %s hold %s: destroy %d of its %d scheduled ones with `zfs destroy -d '%s@%s'`",
+		text += fmt.Sprintf("; the snapshots of %s hold %s: if you can lose those earlier states for good, destroy %d of its %d scheduled ones with `zfs destroy -d '%s@%s'`",
 			s.Name, volume.Size(s.heldBytes()).Rounded(), len(names), len(s.times), s.Name, strings.Join(names, ","))
 	}
 	return text

@@ -72,8 +72,11 @@ func EntryOf(l record.Layout, of, d zfs.Dataset) report.SnapshotEntry {
 		Name: d.Name[len(of.Name)+1:], Dataset: d.Name, Kind: kindOf(d), Created: time.Unix(d.Bytes("creation"), 0).UTC(),
 		UsedBytes: d.Bytes("used"), DataBytes: d.Bytes("referenced"), Clones: []string{}, Holds: d.Bytes("userrefs"),
 	}
-	if e.Kind == report.KindScheduled && record.ReadSavepoints(of).Has(e.Name) {
-		e.Kind = report.KindRebind
+	if point, isSavepoint := record.ReadSavepoints(of).Find(e.Name); isSavepoint && e.Kind == report.KindScheduled {
+		e.Kind, e.Given, e.Expires = report.KindRebind, point.Label, point.Until
+		if e.Given != "" {
+			e.Kind = report.KindManual
+		}
 	}
 	e.GUID, _ = d.Value("guid")
 	if e.Kind == report.KindTarn {

@@ -95,6 +95,9 @@ func (b *Bin) evict(ctx context.Context, p *pool.Pool, g trashGraph, bytes int64
 
 // destroyEvicted destroys a tombstone whose clones are gone.
 func (b *Bin) destroyEvicted(ctx context.Context, p *pool.Pool, n *tombstoneNode) error {
+	if err := endReads(ctx, p, n.record); err != nil {
+		return err
+	}
 	if n.entry != nil {
 		if err := b.note(ctx, p, n.entry.record, record.Evicted); err != nil {
 			return err

@@ -98,10 +98,10 @@ func (b *Bin) Restore(ctx context.Context, e report.TrashEntry) (Restored, error
 // renewChoice records that a user wants a volume back, so that no successor replaces it any longer. The volume itself
 // replaces that successor only once a pod uses it.
 func (b *Bin) renewChoice(ctx context.Context, p *pool.Pool, r *record.Volume) error {
-	if isUnusedCopy := r.Use(time.Now()).IsUnused; isUnusedCopy || !r.NeedsChoice() {
+	previous := r.Choice()
+	if needsNone := r.Use(time.Now()).IsUnused || !r.NeedsChoice(); needsNone && previous.Discarded.IsZero() {
 		return nil
 	}
-	previous := r.Choice()
 	list, err := record.Choice{IsInformed: previous.IsInformed}.Following(r.UUID, previous, p.ImportState().Role.Generation).Settings()
 	if err == nil {
 		err = b.cfg.ZFS.SetAll(ctx, r.Dataset.Name, list)
@@ -126,7 +126,7 @@ func takenError(r *record.Volume, successor zfs.Dataset) error {
 	if next, isVolume := record.Read(r.ID, successor); isVolume && next.Substitute().ID == r.ID.Component {
 		return fault.New(fault.Exists, "cannot restore volume %s, because it was replaced: run `tarn backup restore %[1]s --undo --from %s`", r.ID, r.UUID)
 	}
-	return fault.New(fault.Exists, "cannot restore volume %s: a newer volume or dataset has its name; delete that one first", r.ID)
+	return fault.New(fault.Exists, "cannot restore volume %s: a newer volume or dataset has its name: see `tarn describe %[1]s`", r.ID)
 }
 
 // RestoreLocked gives the tombstone r its original name. After an interruption, the volume is either
@@ -141,6 +141,9 @@ func (b *Bin) RestoreLocked(ctx context.Context, p *pool.Pool, r *record.Volume)
 		return result, takenError(r, successor)
 	} else if !errors.Is(err, zfs.ErrNotExist) {
 		return result, pool.WrapError(err, "restore volume %s", r.ID)
+	}
+	if err := endReads(ctx, p, r); err != nil {
+		return result, err
 	}
 	if r.IsEncrypted() {
 		release, err := b.keys.Lock(ctx, r.KeyLockID())

@@ -43,7 +43,7 @@ func (b *Bin) expireSavepoints(ctx context.Context, p *pool.Pool) (failures erro
 func (b *Bin) destroySavepoint(ctx context.Context, p *pool.Pool, snapshot string) error {
 	dataset, name, _ := zfs.CutSnapshot(snapshot)
 	id, _ := p.VolumeOf(dataset)
-	err := b.pools.Background("destroy the snapshot of a rebind", p.Name, id.String()).Do(ctx, func(ctx context.Context) error {
+	err := b.pools.Background("destroy an expired snapshot", p.Name, id.String()).Do(ctx, func(ctx context.Context) error {
 		d, err := b.cfg.ZFS.Lookup(ctx, dataset)
 		points := record.ReadSavepoints(d)
 		hasEnded := err == nil && !points.Has(name)

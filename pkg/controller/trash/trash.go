@@ -37,7 +37,7 @@ func (b *Bin) markAndMove(ctx context.Context, p *pool.Pool, r *record.Volume, f
 // moveToTrash keeps a deleted volume for its own retention.
 func (b *Bin) moveToTrash(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	now := time.Now().UTC()
-	r.Trash = &record.TrashMark{At: now}
+	r.Trash = &record.TrashMark{At: now, Reason: record.WasDeleted}
 	keep, known := r.Retention()
 	if known && !r.HasOpenImport() {
 		r.Trash.Until = now.Add(keep)
@@ -97,7 +97,7 @@ func (b *Bin) trashEntry(r *record.Volume, usedBytes int64, snapshots []zfs.Data
 	return trashed{record: r, snapshots: snapshots, isClaimed: r.Trash.IsClaimed, TrashEntry: report.TrashEntry{
 		ID: r.ID.String(), UUID: r.UUID, Dataset: r.Dataset.Name, Owner: record.ReadOwner(r.Dataset), Protocol: r.Params.Protocol,
 		SizeBytes: r.SizeBytes, UsedBytes: usedBytes, Deleted: r.Trash.At, Expires: r.Trash.Until,
-		Held: slices.ContainsFunc(snapshots, b.mustKeepSnapshot),
+		Reason: r.Trash.Reason, LastBackup: r.LastBackup(), Held: slices.ContainsFunc(snapshots, b.mustKeepSnapshot),
 	}}
 }
 
@@ -180,8 +180,19 @@ func (b *Bin) discard(ctx context.Context, p *pool.Pool, e trashed) error {
 	return b.note(ctx, p, e.record, record.Expired)
 }
 
+// JobID returns the ID for pool.Pool.BeginJob with which a job reads a deleted volume. Its own ID can be a live volume's.
+func JobID(r *record.Volume) volume.ID { return volume.ID{Pool: r.ID.Pool, Component: "." + r.UUID} }
+
+// endReads needs the lock of the trash.
+func endReads(ctx context.Context, p *pool.Pool, r *record.Volume) error {
+	return p.InterruptJobs(ctx, JobID(r), "the volume's removal from the trash")
+}
+
 // remove destroys a volume in the trash. A dataset with dependents remains as an ordinary tombstone.
 func (b *Bin) remove(ctx context.Context, p *pool.Pool, e trashed) error {
+	if err := endReads(ctx, p, e.record); err != nil {
+		return err
+	}
 	err := zfs.ErrDependents
 	if !e.Held {
 		if err := b.destroyer.DestroyForeignSnapshots(ctx, e.snapshots, func(string) bool { return true }); err != nil {

@@ -52,6 +52,7 @@ const (
 	ApplyRollback  admin.Method[rollback.Request, admin.None, rollback.Plan]             = "ApplyRollback"
 	Clone          admin.Method[provision.CloneRequest, admin.None, provision.Cloned]    = "Clone"
 	Protect        admin.Method[provision.ProtectRequest, report.Protection, admin.None] = "Protect"
+	TakeSnapshots  admin.Method[trash.ManualRequest, admin.None, []trash.Taken]          = "TakeSnapshots"
 	RestoreTrashed admin.Method[report.TrashEntry, admin.None, trash.Restored]           = "RestoreTrashed"
 	DiscardTrashed admin.Method[report.TrashEntry, admin.None, admin.None]               = "DiscardTrashed"
 )

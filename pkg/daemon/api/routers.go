@@ -7,7 +7,7 @@ package api
 var routerCalls = []string{
 	string(GetInfo), string(GetSummary), string(GetReport), string(ListReplicas),
 	string(ListNames), string(ListVolumes), string(ListSnapshots), string(ListPoolTrash), string(ListRecoverable),
-	string(PlanRollback), string(ApplyRollback), string(Clone), string(Protect), string(RestoreTrashed), string(DiscardTrashed),
+	string(PlanRollback), string(ApplyRollback), string(Clone), string(Protect), string(TakeSnapshots), string(RestoreTrashed), string(DiscardTrashed),
 	string(InitBackups), string(RunBackups), string(ListBackups), string(VerifyBackups), string(ForgetBackups),
 	string(ChooseBackups), string(RestoreBackups), string(ChooseSalvage), string(SalvageBackups),
 	string(FollowRestore), string(ReleaseRestore), string(CancelRestore),

@@ -30,6 +30,7 @@ func (h Host) handleVolumes(on *admin.Server) {
 	FindVolume.Answer(on, pools.FindVolume)
 	ListTrash.Answer(on, func(ctx context.Context, _ admin.None) (trash.Contents, error) { return v.Trash().List(ctx), nil })
 	Clone.Answer(on, v.Provisioner().CloneScheduled)
+	TakeSnapshots.Answer(on, v.Trash().TakeManual)
 	RestoreTrashed.Answer(on, v.Trash().Restore)
 	DiscardTrashed.Answer(on, func(ctx context.Context, e report.TrashEntry) (admin.None, error) {
 		return admin.None{}, v.Trash().Discard(ctx, e)

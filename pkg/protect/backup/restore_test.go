@@ -147,7 +147,10 @@ func TestARepeatedRestoreKeepsTheBackupOfItsFailedAttempt(t *testing.T) {
 	})
 }
 
-func TestRestoreSelectsClaimsAndTimes(t *testing.T) {
+// In the bubble, the volumes get their target before the host's own clock makes their backups.
+func TestRestoreSelectsClaimsAndTimes(t *testing.T) { synctest.Test(t, testSelectionOfClaimsAndTimes) }
+
+func testSelectionOfClaimsAndTimes(t *testing.T) {
 	h := newHost(t)
 	h.create("a", nfs)
 	h.create("b", nfs)

@@ -2,8 +2,10 @@ package backup
 
 import (
 	"context"
+	"errors"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/restore"
 )
 
@@ -23,4 +25,18 @@ func (s *Service) WrittenBytes(ctx context.Context, v *record.Volume) (bytes int
 		return 0, false, errNoDaemon
 	}
 	return s.restore.WrittenBytes(ctx, v)
+}
+
+// RecordDiscard stores a discard in each repository that knows the volume, so that no claim gets its backups unasked.
+func (s *Service) RecordDiscard(ctx context.Context, uuid string, choice record.Choice) (failures error) {
+	for _, t := range s.targets {
+		c, err := t.Load(ctx)
+		if err == nil {
+			if r, isKnown := c.Discard(uuid, choice); isKnown {
+				err = t.Save(ctx, catalog.Receipt{Choices: []catalog.Chosen{r}})
+			}
+		}
+		failures = errors.Join(failures, err)
+	}
+	return failures
 }

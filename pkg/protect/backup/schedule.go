@@ -74,7 +74,9 @@ func (s *schedule) step(ctx context.Context) {
 				continue
 			}
 			isUsed, protected[v.UUID] = true, true
-			if rule := v.Policy.BackupRule(); rule.IsDue(v.LastBackup(), now) && rule.IsDue(s.incomplete[v.UUID], now) && uploading[v.UUID] == nil {
+			rule := v.Policy.BackupRule()
+			isNewPeriod := rule.IsDue(v.LastBackup(), now) && rule.IsDue(s.incomplete[v.UUID], now)
+			if (isNewPeriod || v.HasMovedSinceBackup()) && uploading[v.UUID] == nil {
 				if due[v.UUID] = true; !s.tried[v.UUID] || rule.IsDue(s.lastStart, now) {
 					pause = min(pause, firstPause)
 				}
@@ -130,7 +132,8 @@ func (s *schedule) runDue(ctx context.Context, pools []*pool.Pool) {
 		if e := series.Newest(); !e.IsComplete() && !e.Damaged {
 			s.incomplete[v.UUID] = e.Time
 		}
-		return series.Newest().Damaged || v.Policy.BackupRule().IsDue(series.Newest().Time, s.cfg.Now())
+		// The newest backup decides to which claim all of a volume's backups belong.
+		return series.Newest().Damaged || v.HasMovedSinceBackup() || v.Policy.BackupRule().IsDue(series.Newest().Time, s.cfg.Now())
 	})
 	t.set(&t.backupErr, errors.Join(err, summarize(done.Outcomes)), s.cfg.Log)
 	for _, outcome := range done.Background {

@@ -34,7 +34,7 @@ func TestOnlyOwnSnapshotsOfFilesystems(t *testing.T) {
 	e.MustSnapshot("other", e.MustCreate(rig.Request("disk", "iscsi")).ID)
 	rig.Must(t, readSnapshot(e, "tank/v", "@s", false, ignore))
 	rig.WantKind(t, readSnapshot(e, "tank/v", rig.Parent+"/disk@other", false, ignore), fault.NotFound)
-	rig.WantKind(t, readSnapshot(e, "elsewhere/v", "s", false, ignore), fault.Unavailable, "not configured")
+	rig.WantKind(t, readSnapshot(e, "elsewhere/v", "s", false, ignore), fault.NotFound, "does not exist")
 	rig.WantKind(t, readSnapshot(e, "tank/disk", "other", false, ignore), fault.Invalid, "tarn clone")
 }
 
@@ -91,4 +91,24 @@ func TestMountIsHidden(t *testing.T) {
 	defer root.Close()
 	_, err = describe(root, "a")
 	rig.Must(t, err)
+}
+
+func TestAReadOfTheTrashEndsWithItsVolume(t *testing.T) {
+	for _, isRestored := range []bool{false, true} {
+		e := rig.New(t, rig.WithKMS(t))
+		e.MustCreate(rig.With(rig.Encrypted("v", "nfs", "relock", "onUnpublish"), "keepDeleted", "1d"))
+		e.DeleteAll("v")
+		entry := e.Trashed("v")
+		rig.Must(t, readSnapshot(e, entry.UUID, "tarn-trash", true, ignore))
+		leave := sync.OnceValue(func() (err error) {
+			if !isRestored {
+				return e.Trash().Discard(t.Context(), entry)
+			}
+			_, err = e.Trash().Restore(t.Context(), entry)
+			return err
+		})
+		rig.WantKind(t, readSnapshot(e, entry.UUID, "tarn-trash", true, func(Piece) { leave() }), fault.Aborted, "removal from the trash")
+		rig.Must(t, leave())
+		rig.WantKind(t, readSnapshot(e, entry.UUID, "tarn-trash", true, ignore), fault.NotFound, "not in the trash")
+	}
 }

@@ -24,6 +24,7 @@ type Rule string
 // Decide applies the rules in this order. Their values appear in JSON.
 const (
 	OtherInstallation Rule = "OtherInstallation"
+	Discarded         Rule = "Discarded"
 	UnusedCopy        Rule = "UnusedCopy"
 	OtherCluster      Rule = "OtherCluster"
 	Replaced          Rule = "Replaced"
@@ -59,6 +60,7 @@ func Decide(list Volumes, cluster string) Decision {
 	d := Decision{Last: Merge(list)}
 	a := newAsker(cluster, d.Last)
 	d.apply(OtherInstallation, isOfOtherInstallation)
+	d.apply(Discarded, isDiscarded)
 	d.apply(UnusedCopy, isUnusedCopy)
 	d.apply(OtherCluster, a.isOfOtherCluster)
 	d.apply(Replaced, a.isReplaced)
@@ -97,6 +99,13 @@ func isOfOtherInstallation(c reassign.Candidate, _ Volumes) string {
 		return ""
 	}
 	return "it belongs to the installation " + c.Backup.Installation
+}
+
+func isDiscarded(c reassign.Candidate, _ Volumes) string {
+	if c.Choice.Discarded.IsZero() {
+		return ""
+	}
+	return "it was discarded at " + Stamp(c.Choice.Discarded)
 }
 
 func isUnusedCopy(c reassign.Candidate, _ Volumes) string {

@@ -66,6 +66,8 @@ func (b *Binder) checkFree(ctx context.Context, c reassign.Candidate, cluster st
 		return err
 	case pv.IsRetained:
 		return waitError(c, "still has a released PersistentVolume: run `kubectl delete pv %s`, which keeps the data", pv.Name)
+	case pv.Claim != "" && pv.Claim != c.Owner.String():
+		return waitError(c, "has moved to the claim %s: wait until Tarn has recorded that, and this claim starts empty", pv.Claim)
 	case pv.Name != "":
 		return waitError(c, "still belongs to the PersistentVolume %s: wait until that is deleted", pv.Name)
 	case !c.HasRebind && c.Place == record.InBackup:

@@ -173,7 +173,9 @@ func mayBeUnused(c reassign.Candidate) bool {
 // checkEmpty returns the reason why the claim must not start empty. lost is its last volume, or nil.
 func (s *search) checkEmpty(lost *reassign.Candidate) error {
 	unconfirmed := s.others.Only(func(c reassign.Candidate) bool { return c.Backup.Standing == reassign.Unconfirmed })
-	older := lineage.Merge(s.all()).Only(func(c reassign.Candidate) bool { return lineage.HasData(c) && c.Backup.Standing != reassign.Concurrent })
+	older := lineage.Merge(s.all()).Only(func(c reassign.Candidate) bool {
+		return lineage.HasData(c) && c.Backup.Standing != reassign.Concurrent && c.Choice.Discarded.IsZero()
+	})
 	switch {
 	case len(unconfirmed) > 0:
 		return silenceError(source.UnconfirmedError(unconfirmed[0]))

@@ -114,7 +114,7 @@ func (s *search) passedOver(chosen reassign.Candidate) lineage.Volumes {
 	last, source := s.decision().Last, s.backupOf(chosen)
 	return lineage.Merge(s.all()).Only(func(c reassign.Candidate) bool {
 		switch {
-		case c.UUID == chosen.UUID || !lineage.HasData(c):
+		case c.UUID == chosen.UUID || !lineage.HasData(c) || !c.Choice.Discarded.IsZero():
 			return false
 		case source != nil && c.UUID == source.UUID:
 			return c.Backup.Changed.After(chosen.Restored.DataTime()) && c.Backup.Data != chosen.Choice.Source

@@ -11,6 +11,8 @@ type Overview struct {
 	Hosts    []HostRow  `json:"hosts"`
 	Pools    []PoolRow  `json:"pools"`
 	Claims   Protection `json:"claims"`
+	// Replacements lists the copies that wait for their exchange.
+	Replacements []Replacement `json:"replacements,omitempty"`
 }
 
 // Problem is a status.Problem of a host, or of the router if Host is empty.
@@ -37,6 +39,13 @@ type Restore struct {
 	Began    time.Time `json:"began"`
 	Ended    time.Time `json:"ended,omitzero"`
 	Progress Progress  `json:"progress"`
+}
+
+// Replacement is a restored copy that waits to replace the data of a volume.
+type Replacement struct {
+	Claim  string `json:"claim,omitempty"`
+	Volume string `json:"volume"`
+	Copy   string `json:"copy"`
 }
 
 // Progress is the last progress report of a restore.

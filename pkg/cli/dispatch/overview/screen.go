@@ -32,7 +32,8 @@ func (s Screen) Print(w io.Writer, o Overview) error {
 		where = " in the readable pools"
 	}
 	totals := fmt.Sprintf("Claims%s: %d. With snapshots: %d. With a backup: %d. With a standby: %d.", where, n.Total, n.WithSnapshots, n.WithBackup, n.WithStandby)
-	return printParts(w, s.problemRows(o.Problems), s.unreadRows(), s.cut(hostRows(o.Hosts)), s.cut(poolRows(o.Pools)), s.cut(restoreRows(o.Hosts)), [][]string{{totals}})
+	return printParts(w, s.problemRows(o.Problems), s.unreadRows(), s.cut(hostRows(o.Hosts)), s.cut(poolRows(o.Pools)), s.cut(restoreRows(o.Hosts)),
+		s.cut(replacementRows(o.Replacements)), [][]string{{totals}})
 }
 
 // PrintProblems writes only the problems, for a caller that has no hosts and pools.
@@ -129,6 +130,16 @@ func poolRows(list []PoolRow) [][]string {
 		})
 	}
 	return rows
+}
+
+func replacementRows(list []Replacement) (rows [][]string) {
+	for _, r := range list {
+		rows = append(rows, []string{cmp.Or(r.Claim, r.Volume), r.Copy, "repeat `backup restore --replace`, or add --cancel"})
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	return append([][]string{{"WAITING REPLACEMENT", "COPY", "NEXT STEP"}}, rows...)
 }
 
 func restoreRows(hosts []HostRow) (rows [][]string) {

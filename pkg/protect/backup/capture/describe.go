@@ -22,7 +22,7 @@ func (r *run) describe(it *item, now time.Time) error {
 		DataBytes: it.state.Bytes("logicalreferenced"), Encrypted: it.state.EncryptionRoot() != "", Properties: map[string]string{},
 		Additions: catalog.Additions{
 			Installation: r.Target.Installation, Host: r.Name, Parent: r.parentGUID, AllocatedBytes: allocatedBytes(it.state), Assignment: v.Assignment(),
-			Use: v.Use(now), Since: v.BackupSince, Keeps: v.BackupAhead(), SearchedGroup: r.searchedGroup,
+			Use: v.Use(now), Since: v.BackupSince, Keeps: v.BackupAhead(), SearchedGroup: r.searchedGroup, Retired: record.ReadRestored(v.Dataset).Retired,
 		},
 	}
 	if isWrittenOnHost := it.state.Bytes(record.WrittenSinceRestore) > 0; isWrittenOnHost { // no other backup has its data

@@ -36,6 +36,8 @@ type Catalog struct {
 	// choices has the records of each volume by UUID, oldest first. backedUp has the time of each claim's oldest backup.
 	choices  map[string][]Chosen
 	backedUp map[string]time.Time
+	// successors has, for the UUID of each replaced volume, the volume whose schedule applies to its backups.
+	successors map[string]string
 	// These four describe the clusters.
 	successions  map[Succession]bool
 	rivalries    map[Rivalry]bool
@@ -90,6 +92,7 @@ func newCatalog(contents Contents, acceptsLoss bool) *Catalog {
 	}
 	c.indexChoices(receipts)
 	c.indexClusters()
+	c.indexSuccessors()
 	return c
 }
 

@@ -108,6 +108,7 @@ func (c *Catalog) Borrowed(r Chosen) Series {
 			}
 			e.Predecessors, e.Use = append([]string{e.UUID}, e.Predecessors...), record.Use{}
 			e.UUID, e.Volume, e.Name, e.Owner, e.Policy.Rebind = r.UUID, r.Volume, r.Name, r.Owner, r.Rebind
+			e.Retired = nil
 			e.Cluster, e.Assignment, e.Installation, e.Host, e.Parent = r.Cluster, record.Assignment{}, r.Installation, r.Host, r.Parent
 			return Series{e}
 		}
@@ -115,16 +116,11 @@ func (c *Catalog) Borrowed(r Chosen) Series {
 	return nil
 }
 
-// Expired is like Series.Expired, but keeps the backups on which other volumes depend.
-func (c *Catalog) Expired(s Series) []Entry {
-	return slices.DeleteFunc(s.Expired(), func(e Entry) bool { return c.IsLent(e.Backup) })
-}
-
 // IsLent reports whether a volume without a backup of its own was made from this one, and is still its claim's choice.
 func (c *Catalog) IsLent(b Backup) bool {
 	for uuid := range c.choices {
 		r := c.LastChoice(uuid, time.Time{})
-		if r.Source == b.Data && len(c.series[uuid].Sound()) == 0 && !c.IsReplaced(r.Owner, uuid, r.Choice) {
+		if r.Source == b.Data && r.Discarded.IsZero() && len(c.series[uuid].Sound()) == 0 && !c.IsReplaced(r.Owner, uuid, r.Choice) {
 			return true
 		}
 	}

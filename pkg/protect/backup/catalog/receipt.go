@@ -120,6 +120,8 @@ type Additions struct {
 	SameAs string `json:"sameAs,omitempty"`
 	// Keeps is the volume's record.Volume.BackupAhead. Retention keeps the backup of that time.
 	Keeps time.Time `json:"keeps,omitzero"`
+	// Retired is that of the volume.
+	Retired []record.Retirement `json:"retired,omitempty"`
 }
 
 // Content returns an ID that changes only if the volume may have changed.

@@ -26,6 +26,8 @@ type Selection struct {
 	OnlyPools []string `json:"onlyPools,omitempty"`
 	// IsConfined omits all backups that may be another installation's, even if a UUID or Installation names them.
 	IsConfined bool `json:"confined,omitempty"`
+	// WithFormer also selects the volumes that exchanges have taken from the selected ones, whatever claim they had.
+	WithFormer bool `json:"withFormer,omitempty"`
 }
 
 // Parts returns one selection for each name.
@@ -58,6 +60,10 @@ func (s Selection) Matches(id, uuid string, o volume.Owner) bool {
 	return len(s.Names) == 0 || slices.ContainsFunc(s.Names, isNamed)
 }
 
+func (s Selection) namesUUID(of Series) bool {
+	return slices.ContainsFunc(s.Names, func(name string) bool { return input.Word(name) == of[0].UUID })
+}
+
 func (s Selection) String() string {
 	switch {
 	case len(s.Names) > 0:
@@ -71,12 +77,21 @@ func (s Selection) String() string {
 // Select returns the backups of the selected volumes. It omits those that are known to be another installation's,
 // unless the selection names them.
 func (v View) Select(sel Selection) []Series {
-	return slices.DeleteFunc(v.All(), func(s Series) bool { return !v.isSelected(sel, s) })
+	all, former := v.All(), sel
+	for _, s := range all {
+		if sel.WithFormer && len(sel.Names) > 0 && v.isSelected(sel, s) {
+			for _, r := range s.Newest().Retired {
+				former.Names = append(slices.Clip(former.Names), r.UUID)
+			}
+		}
+	}
+	return slices.DeleteFunc(all, func(s Series) bool { return !v.isSelected(former, s) })
 }
 
-// Restorable is like Select, but a UUID also selects the backup from which that volume was made, if it has none of its own.
+// Restorable is like Select, but only its UUID selects a discarded volume. A UUID also selects the backup from which that
+// volume was made, if it has none of its own.
 func (v View) Restorable(sel Selection) []Series {
-	list := v.Select(sel)
+	list := slices.DeleteFunc(v.Select(sel), func(s Series) bool { return !v.DiscardedAt(s[0].UUID).IsZero() && !sel.namesUUID(s) })
 	for _, name := range sel.Names {
 		r := v.LastChoice(input.Word(name), time.Time{})
 		borrowed := v.Borrowed(r)
@@ -159,8 +174,11 @@ func (v View) candidatesAt(sel Selection, rivals []Series, at time.Time) (list l
 	return list, nil
 }
 
-// asSelected lets the installation that a user has named count as the reader's.
+// asSelected lets the installation that a user has named count as the reader's, and a named volume as not discarded.
 func (v View) asSelected(sel Selection, s Series, c reassign.Candidate) reassign.Candidate {
+	if sel.namesUUID(s) || v.DiscardedAt(c.UUID).IsZero() {
+		c.Choice.Discarded = time.Time{}
+	}
 	switch {
 	case sel.Installation != AllInstallations && v.IsNamed(sel, s):
 		c.Backup.Standing = reassign.Own

@@ -24,8 +24,28 @@ func (s Series) Sound() Series {
 }
 
 // Until omits the backups after a time. The zero time omits none.
+//
+// A backup whose time is before that of an earlier backup, or before the volume got its target, can be from a clock that
+// was behind. It counts only if t is exactly its time, or if a later backup counts. A time in the future refutes no other.
 func (s Series) Until(t time.Time) Series {
-	return slices.DeleteFunc(slices.Clone(s), func(e Entry) bool { return !t.IsZero() && e.Time.After(t) })
+	if t.IsZero() {
+		return slices.Clone(s)
+	}
+	now, count := time.Now(), 0
+	var reached time.Time
+	reach := func(other time.Time) {
+		if isPast := !other.After(now) || !other.After(t); isPast && other.After(reached) {
+			reached = other
+		}
+	}
+	for i, e := range s {
+		reach(e.Since)
+		if isCredible := !e.Time.Before(reached); isCredible && e.Time.Before(t) || e.Time.Equal(t) {
+			count = i + 1
+		}
+		reach(e.Time)
+	}
+	return slices.DeleteFunc(slices.Clone(s[:count]), func(e Entry) bool { return e.Time.After(t) })
 }
 
 // changed returns the time of the first backup that has the newest data.

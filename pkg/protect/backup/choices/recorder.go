@@ -115,7 +115,8 @@ func needsRecord(c *catalog.Catalog, v *record.Volume) bool {
 
 // addsTo reports whether a choice has facts that an earlier one of the same volume lacks.
 func addsTo(choice, earlier record.Choice) bool {
-	if len(choice.Obeyed) > len(earlier.Obeyed) {
+	isWantedAgain := choice.Discarded.IsZero() && !earlier.Discarded.IsZero()
+	if isWantedAgain || len(choice.Obeyed) > len(earlier.Obeyed) {
 		return true
 	}
 	for uuid, number := range choice.Replaces {

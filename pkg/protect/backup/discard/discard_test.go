@@ -12,6 +12,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
 	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -23,6 +24,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/protect/backup/target"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakebackup"
+	"github.com/tarn-csi/tarn/test/inprocess/claims"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
 )
@@ -188,8 +190,67 @@ func TestBackupsOfAUsedCopyRemain(t *testing.T) {
 	h.write(h.dataset, "good") // the fake then reports no writes, as ZFS does after a rollback
 	uuid := h.mustPlan().UUID
 	r := h.mustDiscard()
-	if left, err := h.service.listBackups(t.Context(), backup.Scope{}, uuid); len(left) != 1 || len(r.Warnings) != 1 {
+	if left, err := h.service.listBackups(t.Context(), backup.Scope{}, uuid); len(left) != 1 || len(r.Warnings) != 0 {
 		t.Errorf("got %d backups and the warnings %q: %v", len(left), r.Warnings, err)
+	}
+}
+
+func TestNoClaimGetsADiscardedCopyUnasked(t *testing.T) {
+	for _, text := range []string{"good", "work"} { // the first copy is destroyed, and the second goes to the trash
+		h := newHost(t, volume.NFS)
+		rig.Must(t, h.Modify(t.Context(), h.id, map[string]string{"rebind": "true"}))
+		h.publish()
+		h.write(h.dataset, text)
+		h.must(h.service.Backups.BackUp(t.Context(), backup.Scope{}, ignoreProgress))
+		rig.Must(t, h.Unpublish(t.Context(), h.id, rig.NodeA))
+		uuid := h.mustPlan().UUID
+		h.mustDiscard()
+		cluster := &claims.Cluster{T: t, Name: "first"}
+		cluster.Connect(h.Env, h.service.Backups, time.Minute)
+		claim := func(name string) provision.CreateRequest {
+			return rig.With(rig.Sized(claims.Request(name, volume.NFS, "backup", "offsite"), 4*rig.MiB, 0), "csi.storage.k8s.io/pvc/name", "trial")
+		}
+		wantEmpty := func(name string) {
+			t.Helper()
+			v, err := cluster.Try(claim(name))
+			if rig.Must(t, err); h.repo.ZFS.Read(rig.Parent+"/"+name) != "" || cluster.Event != "" {
+				t.Errorf("%s: %s has data, or the event %q", text, v.ID, cluster.Event)
+			}
+			rig.Must(t, h.service.Volumes.Reclaimer().Remove(t.Context(), v.ID, reclaim.Removal{Check: func(context.Context, *record.Volume) error { return nil }}))
+		}
+		wantEmpty("pvc-1")
+		for _, e := range h.Trash().List(t.Context()).Entries {
+			rig.Must(t, h.Trash().Discard(t.Context(), e))
+		}
+		wantEmpty("pvc-2")
+
+		restore := func(names ...string) (backup.Result, error) {
+			req := backup.RestoreRequest{DryRun: true}
+			req.Names = names
+			return h.service.Backups.Restore(t.Context(), req, ignoreProgress)
+		}
+		if all := h.must(restore()); len(all) != 1 || all[0].UUID == uuid {
+			t.Errorf("%s: a restore of all claims gets %+v", text, all)
+		}
+		_, err := restore("shop/trial")
+		rig.WantKind(t, err, fault.NotFound, uuid)
+		h.must(restore(uuid))
+		cluster.Annotation = uuid
+		_, err = cluster.Try(claim("pvc-3"))
+		if rig.Must(t, err); h.repo.ZFS.Read(rig.Parent+"/pvc-3") != text {
+			t.Errorf("%s: the annotation has not brought the copy back", text)
+		}
+	}
+}
+
+func TestACopyFromTheTrashIsNoLongerDiscarded(t *testing.T) {
+	h := newHost(t, volume.NFS)
+	h.write(h.dataset, "work")
+	h.mustDiscard()
+	e := h.Trash().List(t.Context()).Entries[0]
+	_, err := h.Trash().Restore(t.Context(), e)
+	if rig.Must(t, err); e.Reason != record.WasDiscarded || strings.Contains(h.Property(h.dataset, volume.PropChoice), "discarded") {
+		t.Errorf("the entry was %+v, and the choice is %s", e, h.Property(h.dataset, volume.PropChoice))
 	}
 }
 

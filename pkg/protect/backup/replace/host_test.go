@@ -34,7 +34,7 @@ type host struct {
 
 func newHost(t *testing.T, change ...func(*controller.Config)) *host {
 	e := rig.New(t, append(change, func(c *controller.Config) { c.BackupTargets = []string{"offsite"} })...)
-	h := &host{Env: e, zfs: fakebackup.NewZFS(e.Host), repo: fakebackup.NewRepository(), now: time.Now().Add(-100 * time.Hour)}
+	h := &host{Env: e, zfs: fakebackup.NewZFS(e.Host), repo: fakebackup.NewRepository(), now: time.Now().Add(-100 * time.Hour).Truncate(time.Second)}
 	h.repo.ZFS = h.zfs
 	h.connect()
 	return h

@@ -20,7 +20,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/exchange"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
-	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/restore"
 	"github.com/tarn-csi/tarn/pkg/protect/lineage"
@@ -154,7 +153,7 @@ type job struct {
 func (s Service) Plan(ctx context.Context, req Request, checksSpace bool, progress backup.Progress) ([]Item, error) {
 	jobs, err := s.plan(ctx, req, nil, progress)
 	if err == nil && checksSpace {
-		err = s.checkSpace(ctx, req, jobs)
+		err = cmp.Or(s.warnOfOtherTools(ctx, jobs), s.checkSpace(ctx, req, jobs))
 	}
 	return itemsOf(jobs), err
 }
@@ -204,9 +203,12 @@ func (s Service) planOne(ctx context.Context, req Request, volumeID string, agre
 	if err := exchange.CheckReplaceable(live); err != nil {
 		return j, err
 	}
-	if live.IsUnusedSinceExchange() && live.Substitute().Selection == req.selection() {
-		j.State, j.Outgoing = Replaced, live.Substitute().For
-		j.describe(live, req.Undo)
+	isUntouched, err := s.isUntouchedSinceExchange(ctx, live, req)
+	if err != nil {
+		return j, err
+	}
+	if isUntouched && isRepeated(live, req, agreed) {
+		j.setReplaced(req.Undo)
 		return j, nil
 	}
 	hasGoneBack := live.Substitute().ID == live.ID.Component && strings.HasPrefix(live.Substitute().Selection, undoFlag)
@@ -216,6 +218,9 @@ func (s Service) planOne(ctx context.Context, req Request, volumeID string, agre
 		err = j.planUndo(p, req.From)
 	} else if err = s.findCopy(ctx, p, j, req, listings); err == nil && j.incoming == nil {
 		err = s.chooseBackup(ctx, j, req, agreed, progress)
+	}
+	if err == nil && isUntouched && j.hasChosenData(req) {
+		j.setReplaced(false)
 	}
 	if req.SkipsLacking && errors.Is(err, errLacking) {
 		j.State, j.Warnings = Skipped, []string{err.Error()}
@@ -267,7 +272,12 @@ func (j *job) planUndo(p *pool.Pool, from string) error {
 	var others []string
 	for _, r := range p.Index.ListTombstones() {
 		switch {
-		case r.ID != j.live.ID || r.Trash == nil:
+		case r.Trash == nil:
+		case r.ID != j.live.ID:
+			if isBeforeRebind := r.UUID == cmp.Or(from, j.live.Substitute().For); isBeforeRebind {
+				return fault.New(fault.Precondition, "its former data %[1]s is in the trash, but with the ID from before a rebind: to go back, "+
+					"delete the claim, which keeps its present data in the trash, create it again, and choose that volume with `kubectl tarn choose --volume %[1]s`", r.UUID)
+			}
 		case r.UUID == wanted:
 			j.incoming = r
 		default:
@@ -328,29 +338,4 @@ func (s Service) waitingCopies(ctx context.Context, p *pool.Pool, live *record.V
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(listings[p.Name]), func(r *record.Volume) bool { return !r.IsWaitingFor(live) }), nil
-}
-
-func (s Service) checkSpace(ctx context.Context, req Request, jobs []*job) error {
-	plan := &room.Plan{}
-	for _, j := range jobs {
-		if j.State == Ready {
-			if err := s.checkCanKeep(ctx, j.live.ID.Pool); err != nil {
-				return fmt.Errorf("cannot replace %s: %w", j.Label(), err)
-			}
-		}
-		if j.State != Planned {
-			continue
-		}
-		doubts := len(plan.Doubts)
-		if err := s.makeCopy(ctx, j, req, plan, nil); err != nil {
-			return fmt.Errorf("cannot restore %s beside its present data: %w", j.Label(), err)
-		}
-		j.Warnings = append(j.Warnings, plan.Doubts[doubts:]...)
-	}
-	return nil
-}
-
-func (s Service) checkCanKeep(ctx context.Context, name string) error {
-	pools := s.Volumes.Pools()
-	return pools.Read("replace", name).Do(ctx, func(ctx context.Context) error { return s.Volumes.Room().CheckKeep(ctx, pools.Find(name), true) })
 }

@@ -47,7 +47,7 @@ func (t *Target) Remove(ctx context.Context, c *catalog.Catalog, ids []string, d
 	return nil
 }
 
-// Expire applies the retention of the volumes that have just been backed up.
+// Expire applies the retention of the volumes that have just been backed up, and of replaced and discarded ones.
 func (t *Target) Expire(ctx context.Context, uuids []string) error {
 	if t.AppendOnly {
 		return nil
@@ -60,7 +60,7 @@ func (t *Target) Expire(ctx context.Context, uuids []string) error {
 		return fault.New(fault.Precondition, "backup target %s keeps all backups until its damage is repaired", t.Name)
 	}
 	var ids []string
-	for _, uuid := range uuids {
+	for _, uuid := range slices.Concat(uuids, c.Ended(uuids)) {
 		for _, e := range c.Expired(c.Of(uuid)) {
 			ids = append(ids, e.ID())
 		}

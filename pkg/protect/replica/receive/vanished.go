@@ -72,7 +72,7 @@ func (r *Round) markVanished(ctx context.Context, l listing) (changed bool, err 
 func (c Copy) moveToTrash(ctx context.Context, e *manifest.Entry) (changed bool, err error) {
 	if absenceOf(e) == "" {
 		now := time.Now().UTC()
-		mark, err := record.TrashMark{At: now, Until: now.Add(unexplainedRetention)}.Setting()
+		mark, err := record.TrashMark{At: now, Until: now.Add(unexplainedRetention), Reason: record.HasVanished}.Setting()
 		if err != nil {
 			return false, err
 		}

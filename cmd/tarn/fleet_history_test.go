@@ -1,0 +1,107 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/inprocess/rig"
+)
+
+// commandsIn returns the commands in the history of a description, without the program's name.
+func commandsIn(description string) (lines []string) {
+	for _, match := range regexp.MustCompile(`(?m)^\d.*?  tarn (.*)$`).FindAllStringSubmatch(description, -1) {
+		lines = append(lines, match[1])
+	}
+	return lines
+}
+
+func TestEachCommandOfAHistoryGivesItsData(t *testing.T) {
+	s, a, _ := hostsWithBackups(t, true, "data")
+	original := a.uuid("one")
+	a.WriteData("one", volume.NFS, "at the snapshot")
+	s.prints("snapshots create shop/web --name before", "shop/web +a/one +before")
+	a.WriteData("one", volume.NFS, "at the end")
+	s.prints("backup restore shop/web --replace --yes")
+	s.prints("trash list", original+" +replaced")
+	commands := commandsIn(s.prints("describe shop/web", "backup +replaced", "snapshot +replaced", "trash +replaced", "!b/two"))
+	if len(commands) != 3 {
+		t.Fatalf("the history has %q", commands)
+	}
+	for _, line := range commands {
+		switch {
+		case strings.HasPrefix(line, "clone"):
+			a.wantText(s.prints(line), "at the snapshot")
+			a.wantText(s.prints("clone shop/web before --as other --full"), "at the snapshot")
+			a.wantText(s.prints("clone "+original+" tarn-trash --as last"), "at the end")
+			s.prints("clone shop/web tarn-trash --as last", "already existed")
+		case strings.Contains(line, "--replace"):
+			s.prints(line+" --yes", "already has that data")
+		}
+	}
+	s.prints(commands[2] + " --yes")
+	a.WantData("one", volume.NFS, "at the end")
+}
+
+func TestTheLastStateInTheTrashIsThatOfTheLastStay(t *testing.T) {
+	s, a, _ := twoRoutedHosts(t, true)
+	id := a.create("one", "web", "keepDeleted", "7d")
+	s.fails("clone shop/web tarn-trash", "not in the trash")
+	for _, text := range []string{"first", "second"} {
+		a.WriteData("one", volume.NFS, text)
+		rig.Must(t, a.Delete(t.Context(), id))
+		a.wantText(s.prints("clone shop/web tarn-trash"), text)
+		s.prints(commandsIn(s.fails("describe shop/web", "has no volume now", "trash +deleted"))[0], "restored a/one")
+	}
+	s.fails("describe shop/nothing", "does not exist")
+}
+
+func TestEmptyingTheTrashNamesTheLoss(t *testing.T) {
+	s, a, _ := hostsWithBackups(t, true, "data")
+	rig.Must(t, a.Delete(t.Context(), a.create("cache", "cache", "keepDeleted", "7d")))
+	s.prints("backup restore shop/web --replace --yes")
+	s.fails("trash empty", "shop/web .* from before its replacement, .* after its last backup", "shop/cache .* no backup", "use --yes")
+}
+
+func TestASnapshotOfANamespace(t *testing.T) {
+	s, a, _ := hostsWithBackups(t, true, "data")
+	a.create("three", "log")
+	s.prints("snapshots create shop/log --name taken")
+	s.fails("snapshots create -n shop --name taken", "already has a snapshot of that name", "b/two")
+	s.prints("snapshots shop/web", "no snapshots")
+	s.prints("snapshots create -n shop --keep 2d", "a/one", "a/three", "b/two", time.Now().Add(48*time.Hour).Format(time.DateOnly))
+	s.prints("snapshots shop/log", "taken +manual", `manual\.\S+ +manual`)
+	for flags, refusal := range map[string]string{
+		"": "nothing is selected", "shop/web --name a@b": "name is", "shop/web --name tarn-trash": "name is", "shop/web --name=": "name is",
+		"shop/web --keep soon": "--keep is", "shop/web --keep 0": "positive", "shop/nothing": "does not exist",
+	} {
+		s.fails(strings.TrimSpace("snapshots create "+flags), refusal)
+	}
+}
+
+func TestProtectAsksBeforeAScheduleDestroysAnything(t *testing.T) {
+	s, a, _ := hostsWithBackups(t, true, "data")
+	s.prints("protect shop/web --snapshots daily=90")
+	for days := 3; days > 0; days-- {
+		name := rig.Parent + "/one@" + record.ScheduledName(time.Now().AddDate(0, 0, -days))
+		rig.Must(t, a.ZFS().Snapshot(t.Context(), zfs.SnapshotSpec{Names: []string{name}}))
+	}
+	s.prints("protect shop/web --snapshots daily=3", "!destroys")
+	s.fails("protect -n shop --snapshots daily=1", "shop/web .* destroys 2 of its 3 snapshots", "!shop/data", "use --yes")
+	s.prints("protect shop/web", "daily=3")
+	s.prints("protect shop/web --snapshots none", "!destroys")
+	s.prints("protect shop/web --snapshots daily=2 --yes", "destroys 1 of", "daily=2")
+	s.prints("backup run shop/web")
+	s.fails("protect shop/web --backups yearly=1", "destroys 1 of its 2 backups")
+}
+
+func TestStatusShowsAWaitingReplacement(t *testing.T) {
+	s, _, _ := damagedHosts(t)
+	const line = "backup restore shop/web --replace "
+	s.prints(line + "--step restore --confirmed " + regexp.MustCompile(`[0-9a-f]{32}`).FindString(s.prints(line+"--dry-run --json")))
+	s.fails("status", "WAITING REPLACEMENT", "shop/web +a/restored-", "pools: 2") // no router's daemon runs
+}

@@ -1,0 +1,136 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tarn-csi/tarn/pkg/cli/client"
+	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/controller/provision"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/controller/retention"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
+)
+
+// scheduleChange has the schedules of one volume before and after `tarn protect`.
+type scheduleChange struct {
+	report.Protection
+	before, after class.Policy
+}
+
+// lossesOfProtect describes the snapshots and backups that only the present schedules keep.
+func lossesOfProtect(c *cobra.Command, hosts *client.Hosts, req provision.ProtectRequest) (losses []string, _ error) {
+	changes, err := scheduleChanges(c, hosts, req)
+	if err != nil {
+		return nil, err
+	}
+	shorter := slices.DeleteFunc(slices.Clone(changes), func(s scheduleChange) bool { return !isShorter(s.before.Snapshots, s.after.Snapshots) })
+	if len(shorter) > 0 {
+		if losses, err = lostSnapshots(c, hosts, shorter); err != nil {
+			return nil, err
+		}
+	}
+	shorter = slices.DeleteFunc(changes, func(s scheduleChange) bool {
+		return s.after.Backup == "" || s.before.Backup != s.after.Backup || !isShorter(s.before.BackupRule(), s.after.BackupRule())
+	})
+	if len(shorter) == 0 {
+		return losses, nil
+	}
+	return append(losses, lostBackups(c, hosts, shorter)...), nil
+}
+
+// isShorter knows that the zero rule keeps everything.
+func isShorter(before, after retention.Rule) bool {
+	return !after.IsZero() && (before.IsZero() || after.AtLeast(before) != after)
+}
+
+func scheduleChanges(c *cobra.Command, hosts *client.Hosts, req provision.ProtectRequest) (list []scheduleChange, _ error) {
+	change := class.PolicyChangeOf(req.Parameters)
+	if change[class.ParamSnapshots]+change[class.ParamBackups] == "" {
+		return nil, nil
+	}
+	var present []report.Protection
+	req.Parameters = nil
+	if _, err := client.Call(c.Context(), hosts, api.Protect, req, func(p report.Protection) { present = append(present, p) }); len(present) == 0 {
+		return nil, err // after any other error, the change itself reports the pools that are missing
+	}
+	for _, p := range present {
+		stored := class.PolicyChange{class.ParamSnapshots: orOff(p.Snapshots), class.ParamBackup: orOff(p.Backup), class.ParamBackups: orOff(p.Backups)}
+		before, err := stored.Apply(class.Policy{}, class.Params{})
+		if err != nil {
+			return nil, err
+		}
+		after, err := change.Apply(before, class.Params{})
+		if err != nil {
+			return nil, fmt.Errorf("cannot protect volume %s: %w", p.Volume, err)
+		}
+		list = append(list, scheduleChange{p, before, after})
+	}
+	return list, nil
+}
+
+func orOff(value string) string { return cmp.Or(value, class.PolicyOff) }
+
+func lostSnapshots(c *cobra.Command, hosts *client.Hosts, changes []scheduleChange) (losses []string, _ error) {
+	pools, err := hosts.PoolReader()
+	if err != nil {
+		return nil, err
+	}
+	all, unread := pools.Snapshots(c.Context())
+	times := map[string][]time.Time{}
+	for _, e := range all {
+		if at, isScheduled := record.ScheduledTime(e.Name); isScheduled && e.Kind == report.KindScheduled && !e.VolumeDeleted {
+			times[e.Volume] = append(times[e.Volume], at)
+		}
+	}
+	for _, s := range changes {
+		losses = append(losses, s.describeLoss("snapshots", s.before.Snapshots, s.after.Snapshots, times[s.Volume])...)
+	}
+	if unread != nil {
+		losses = append(losses, "the new schedule may destroy snapshots that cannot be listed: "+unread.Error())
+	}
+	return losses, nil
+}
+
+func lostBackups(c *cobra.Command, hosts *client.Hosts, changes []scheduleChange) (losses []string) {
+	result, err := client.Call(c.Context(), hosts, api.ListBackups, backup.Scope{}, nil)
+	if err != nil {
+		result.Failures = append(result.Failures, err.Error())
+	}
+	slices.SortStableFunc(result.Backups, func(a, b backup.Row) int { return cmp.Compare(a.Serial, b.Serial) })
+	for _, s := range changes {
+		var times []time.Time
+		for _, b := range result.Backups {
+			if cmp.Or(b.CurrentVolume, b.Volume) == s.Volume && b.Target == s.Backup && !b.Damaged {
+				times = append(times, b.Time)
+			}
+		}
+		losses = append(losses, s.describeLoss("backups", s.before.BackupRule(), s.after.BackupRule(), times)...)
+	}
+	for _, failure := range result.Failures {
+		losses = append(losses, "the new schedule may destroy backups that cannot be listed: "+failure)
+	}
+	return losses
+}
+
+// describeLoss returns one line, or none. The times must be in the order of creation.
+func (s scheduleChange) describeLoss(what string, before, after retention.Rule, times []time.Time) []string {
+	var lost []time.Time
+	wasKept := before.Keep(times)
+	for i, isKept := range after.Keep(times) {
+		if wasKept[i] && !isKept {
+			lost = append(lost, times[i])
+		}
+	}
+	if len(lost) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s: the schedule %s destroys %d of its %d %s for good, from %s to %s",
+		nameOfVolume(s.Owner, s.Volume), after, len(lost), len(times), what, printTime(lost[0]), printTime(lost[len(lost)-1]))}
+}
