@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -78,22 +79,21 @@ func scheduleChanges(c *cobra.Command, hosts *client.Hosts, req provision.Protec
 func orOff(value string) string { return cmp.Or(value, class.PolicyOff) }
 
 func lostSnapshots(c *cobra.Command, hosts *client.Hosts, changes []scheduleChange) (losses []string, _ error) {
-	pools, err := hosts.PoolReader()
-	if err != nil {
-		return nil, err
-	}
-	all, unread := pools.Snapshots(c.Context())
-	times := map[string][]time.Time{}
-	for _, e := range all {
-		if at, isScheduled := record.ScheduledTime(e.Name); isScheduled && e.Kind == report.KindScheduled && !e.VolumeDeleted {
-			times[e.Volume] = append(times[e.Volume], at)
-		}
-	}
+	times, isListed := map[string][]time.Time{}, map[string]bool{}
 	for _, s := range changes {
+		if pool, _, _ := strings.Cut(s.Volume, "/"); !isListed[pool] {
+			list, err := client.Call(c.Context(), hosts, api.ListSnapshots, pool, nil)
+			if err != nil {
+				return nil, err
+			}
+			isListed[pool] = true
+			for _, e := range list {
+				if at, isScheduled := record.ScheduledTime(e.Name); isScheduled && e.Kind == report.KindScheduled && !e.VolumeDeleted {
+					times[e.Volume] = append(times[e.Volume], at)
+				}
+			}
+		}
 		losses = append(losses, s.describeLoss("snapshots", s.before.Snapshots, s.after.Snapshots, times[s.Volume])...)
-	}
-	if unread != nil {
-		losses = append(losses, "the new schedule may destroy snapshots that cannot be listed: "+unread.Error())
 	}
 	return losses, nil
 }

@@ -103,7 +103,7 @@ func TestRefusedRollbackPrintsAClaim(t *testing.T) {
 	}
 
 	stdout, stderr, err = h.run(d, "", "auto", "new")
-	if wantWords(t, stderr, "tarn adopt"); stdout != "" || err == nil {
+	if wantWords(t, stderr, "tarn clone tank/v auto"); stdout != "" || err == nil {
 		t.Errorf("a foreign snapshot gets the claim %q: %v", stdout, err)
 	}
 }

@@ -85,7 +85,7 @@ var ownPieces = []piece{
 	// On Debian 12, the history of an encrypted disk tests the fallback to images.
 	backups("backup-segments-older", "SegmentHistories SegmentsByTheManual SegmentsFallBack SegmentsAfterAForcedReceive SegmentsWithTheReleasedVersion"),
 	backups("backup-segments-features", "SegmentsWithFeatures").on("trixie"),
-	backups("backup-postgres", "PostgresOnNFS PostgresOnExt4 ReplaceWithKills"),
+	backups("backup-postgres", "PostgresOnNFS PostgresOnExt4 ReplaceWithKills ReadingReplacedData AReadOfTheTrashYieldsToItsRemoval AdoptAnEncryptedCloneBelowALimit"),
 	backups("backup-discard", "GrowAfterALostHost Discard").
 		core("a discarded copy keeps its writes, and a restored volume gets the size of its claim"),
 	whole("backup-hosts", "backup-hosts HOSTS=TwoHosts", "TestBackupsWithTwoHosts", "Router Standby Promotion Migration").

@@ -46,14 +46,14 @@ func TestClusterReadsClaims(t *testing.T) {
 func TestClusterReadsPersistentVolumes(t *testing.T) {
 	objects := map[string]string{}
 	add := func(name, driver, policy, phase string) string {
-		text := fmt.Sprintf(`{"metadata": {"name": %q}, "spec": {"csi": {"driver": %q, "volumeHandle": "a/v"}, "persistentVolumeReclaimPolicy": %q}, "status": {"phase": %q}}`, name, driver, policy, phase)
+		text := fmt.Sprintf(`{"metadata": {"name": %q}, "spec": {"csi": {"driver": %q, "volumeHandle": "a/v"}, "claimRef": {"namespace": "shop", "name": "data"}, "persistentVolumeReclaimPolicy": %q}, "status": {"phase": %q}}`, name, driver, policy, phase)
 		objects["persistentvolumes/"+name] = text
 		return text
 	}
 	objects["persistentvolumes"] = `{"metadata": {"continue": "2"}, "items": [` + add("kept", "tarn", "Retain", "Released") + "," + add("foreign", "other", "Retain", "Bound") + "]}"
 	objects["persistentvolumes2"] = `{"items": [` + add("bound", "tarn", "Retain", "Bound") + "," + add("going", "tarn", "Delete", "Released") + "]}"
 	c := clusterWith(t, http.StatusNotFound, objects)
-	for name, want := range map[string]PV{"kept": {"kept", "a/v", true}, "bound": {"bound", "a/v", false}, "going": {"going", "a/v", false}, "foreign": {}, "missing": {}, "": {}} {
+	for name, want := range map[string]PV{"kept": {"kept", "a/v", true, ""}, "bound": {"bound", "a/v", false, "shop/data"}, "going": {"going", "a/v", false, ""}, "foreign": {}, "missing": {}, "": {}} {
 		if got, err := c.PV(t.Context(), name); got != want || err != nil {
 			t.Errorf("%s: got %+v, %v", name, got, err)
 		}

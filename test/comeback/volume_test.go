@@ -11,6 +11,10 @@ import (
 	"strings"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // kind describes a volume.
@@ -135,9 +139,22 @@ func (v *volume) unpublish() error {
 	return failed("ControllerUnpublishVolume", err)
 }
 
+// whileBusy repeats a call that has met the node's sweep, as the kubelet does.
+func (v *volume) whileBusy(call func() error) (err error) {
+	v.t.Helper()
+	poll.Until(v.t, "no other operation has the volume", func() bool {
+		err = call()
+		return status.Code(err) != codes.Aborted
+	})
+	return err
+}
+
 func (v *volume) stage() error {
-	_, err := v.nodeService().NodeStageVolume(v.deadline(), &csi.NodeStageVolumeRequest{VolumeId: v.id, StagingTargetPath: v.staging(),
-		PublishContext: v.publishContext, VolumeCapability: v.capability(), VolumeContext: v.volumeContext, Secrets: v.secrets()})
+	err := v.whileBusy(func() error {
+		_, err := v.nodeService().NodeStageVolume(v.deadline(), &csi.NodeStageVolumeRequest{VolumeId: v.id, StagingTargetPath: v.staging(),
+			PublishContext: v.publishContext, VolumeCapability: v.capability(), VolumeContext: v.volumeContext, Secrets: v.secrets()})
+		return err
+	})
 	return failed("NodeStageVolume", err)
 }
 
@@ -147,8 +164,11 @@ func (v *volume) unstage() error {
 }
 
 func (v *volume) startPod(pod string) error {
-	_, err := v.nodeService().NodePublishVolume(v.deadline(), &csi.NodePublishVolumeRequest{VolumeId: v.id, StagingTargetPath: v.staging(), TargetPath: v.target(pod),
-		PublishContext: v.publishContext, VolumeCapability: v.capability(), VolumeContext: v.volumeContext})
+	err := v.whileBusy(func() error {
+		_, err := v.nodeService().NodePublishVolume(v.deadline(), &csi.NodePublishVolumeRequest{VolumeId: v.id, StagingTargetPath: v.staging(), TargetPath: v.target(pod),
+			PublishContext: v.publishContext, VolumeCapability: v.capability(), VolumeContext: v.volumeContext})
+		return err
+	})
 	return failed("NodePublishVolume", err)
 }
 

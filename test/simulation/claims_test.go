@@ -41,7 +41,7 @@ func (s *site) request(c *claim) provision.CreateRequest {
 	req := rig.Sized(rig.OwnedBy(c.name, "shop", name), claimBytes, 0)
 	req.Name = name
 	maps.Copy(req.Parameters, map[string]string{
-		"rebind": fmt.Sprint(!s.lacksRebind), "keepDeleted": "7d", "snapshots": "daily=2", "backup": s.target, "backups": fmt.Sprint("last=", keptBackups, ",daily=3"),
+		"rebind": fmt.Sprint(!s.lacksRebind), "keepDeleted": "7d", "snapshots": "daily=2", "backup": s.target, "backups": fmt.Sprint("last=", keptBackups, ",daily=", keptDays),
 	})
 	if c.name == "disk" {
 		req.Parameters["protocol"] = volume.ISCSI

@@ -10,8 +10,8 @@ import (
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
-// keptBackups is the number of a volume's last backups that the classes promise.
-const keptBackups = 2
+// The classes promise a claim's last keptBackups backups. The last one of replaced data stays for keptDays.
+const keptBackups, keptDays = 2, 3
 
 // ledger remembers the volumes, snapshots and backups, so that audit notices when one of them ends.
 type ledger struct {
@@ -21,6 +21,8 @@ type ledger struct {
 	older map[string]map[string]bool
 	// promises has the time until which each volume or snapshot must last.
 	promises map[promised]time.Time
+	// exchanged has the time at which an exchange has last replaced each volume.
+	exchanged map[string]time.Time
 	// listed has the backups of the last audit, and receipts caches their decoding.
 	listed   []stored
 	receipts map[string]catalog.Receipt
@@ -32,7 +34,10 @@ type ledger struct {
 type promised struct{ site, uuid, snapshot string }
 
 func newLedger() *ledger {
-	return &ledger{states: map[string][]string{}, older: map[string]map[string]bool{}, promises: map[promised]time.Time{}, receipts: map[string]catalog.Receipt{}}
+	return &ledger{
+		states: map[string][]string{}, older: map[string]map[string]bool{}, promises: map[promised]time.Time{},
+		exchanged: map[string]time.Time{}, receipts: map[string]catalog.Receipt{},
+	}
 }
 
 // stored is a backup with its content.
@@ -126,7 +131,14 @@ func (w *world) auditBackups(actor *site) {
 		}
 		w.require(b.Host == actor.name, foreignRemoval, "%s has removed a backup of %s", actor.name, b.Host)
 		w.require(w.isForgetting || !actor.dependsOn(b, after), earlyEnd, "retention has removed the only backup with the data of %s", b.Label())
-		newer := slices.DeleteFunc(slices.Clone(after), func(next stored) bool { return next.UUID != b.UUID || next.Serial < b.Serial })
+		exchangedAt, wasExchanged := w.exchanged[b.UUID]
+		newer := slices.DeleteFunc(slices.Clone(after), func(next stored) bool {
+			isOfSeries := next.UUID == b.UUID || wasExchanged && next.Owner.HasClaimOf(b.Owner)
+			return !isOfSeries || next.Serial < b.Serial
+		})
+		wasLast := !slices.ContainsFunc(after, func(next stored) bool { return next.UUID == b.UUID })
+		mayEnd := wasExchanged && time.Since(exchangedAt) >= keptDays*24*time.Hour
+		w.require(w.isForgetting || !wasLast || mayEnd, earlyEnd, "retention has removed the last backup of a volume of %s", b.Label())
 		w.require(w.isForgetting || len(newer) >= keptBackups, earlyEnd, "retention has left only %d newer backups of %s", len(newer), b.Label())
 	}
 }

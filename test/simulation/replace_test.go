@@ -40,7 +40,7 @@ func (s *site) oldestBackup(c *claim) stored {
 // exchange runs the command, and starts the pod again.
 func (s *site) exchange(c *claim, req replace.Request) dataset {
 	before := s.volumeOf(c)
-	req.Volumes = []string{before.ID.String()}
+	req.Volumes, s.exchanged[before.UUID] = []string{before.ID.String()}, time.Now()
 	service := func() replace.Service {
 		return replace.Service{Volumes: before.host.Service, Backups: before.host.backups}
 	}

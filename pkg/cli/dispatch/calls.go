@@ -19,6 +19,9 @@ func (f *Fleet) AsOneHost() *admin.Server {
 	api.Protect.Handle(on, func(ctx context.Context, r provision.ProtectRequest, done func(report.Protection)) (admin.None, error) {
 		return admin.None{}, f.protect(ctx, r, done)
 	})
+	api.ListSnapshots.Answer(on, func(ctx context.Context, pool string) ([]report.SnapshotEntry, error) {
+		return listPools(ctx, f, api.ListSnapshots, pool)
+	})
 	api.ListTrash.Answer(on, func(ctx context.Context, _ admin.None) (trash.Contents, error) { return f.ListTrash(ctx), nil })
 	api.RestoreTrashed.Answer(on, func(ctx context.Context, e report.TrashEntry) (trash.Restored, error) {
 		return callFor(ctx, f, e.ID, api.RestoreTrashed, e)

@@ -68,6 +68,7 @@ func serveHost(t *testing.T, list []api.Volume) string {
 	backups := make([]backup.Row, 3)
 	for i := range backups {
 		b := &backups[i]
+		b.UUID = list[0].UUID
 		b.ID, b.Target, b.Time, b.DataBytes = fmt.Sprint(i), "offsite", hoursAgo(3+24*i), 3<<30
 	}
 	backups[0].Damaged, backups[1].Missing.Files = true, []string{hostile}

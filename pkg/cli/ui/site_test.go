@@ -75,7 +75,7 @@ func TestAbsentHostsAreNamedOnceBesideTheData(t *testing.T) {
 func TestFailuresAreExplained(t *testing.T) {
 	s := newSite(t)
 	visit(t, s, "/other", http.StatusNotFound, "does not exist")
-	visit(t, s, "/volume?id=other", http.StatusNotFound, "does not exist")
+	visit(t, s, "/volume?id=other", http.StatusNotFound, "has no volume")
 	visit(t, s, "/volume", http.StatusBadRequest, "names no volume")
 	visit(t, s, "/volumes?q=%", http.StatusBadRequest, "invalid")
 	var request context.Context

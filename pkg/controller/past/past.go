@@ -1,5 +1,3 @@
-// Package past finds the earlier state of a volume that a command names. That is a snapshot of the live volume, of the
-// data that it has replaced, or of a deleted volume.
 package past
 
 import (

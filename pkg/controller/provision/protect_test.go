@@ -77,8 +77,8 @@ func TestCloneOfAScheduledSnapshot(t *testing.T) {
 			}
 		}
 		for req, kind := range map[provision.CloneRequest]error{
-			{Volume: "v", Snapshot: "nightly"}:                                fault.Invalid,
-			{Volume: "v", Snapshot: "tank/other@" + name}:                     fault.Invalid,
+			{Volume: "v", Snapshot: "nightly"}:                                fault.NotFound,
+			{Volume: "v", Snapshot: "tank/other@" + name}:                     fault.NotFound,
 			{Volume: "v", Snapshot: name, As: "a/b/c"}:                        fault.Invalid,
 			{Volume: "v", Snapshot: record.ScheduledName(now.Add(time.Hour))}: fault.NotFound,
 		} {

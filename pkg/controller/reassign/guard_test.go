@@ -94,7 +94,7 @@ func TestNoRequestEvictsTheDeletedVolume(t *testing.T) {
 				h.MustCreate(thick("full", 110*rig.MiB))
 				rig.Must(t, h.Pool.Write(dataset("full"), 100*rig.MiB))
 				h.leave(free * rig.MiB)
-				rig.WantKind(t, request(h), fault.Exhausted, "tarn trash empty")
+				rig.WantKind(t, request(h), fault.Exhausted, "tarn trash list")
 				h.WantTrash("pvc-1")
 			})
 		}

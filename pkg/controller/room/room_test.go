@@ -246,7 +246,7 @@ func TestVacantPoolCanBeFilled(t *testing.T) {
 func TestTrashYieldsOnlyToAJobThatThenFits(t *testing.T) {
 	h := newHost(t, 500*mib)
 	h.PutInTrash("deleted", 300*mib)
-	h.refuses(h.job("a", 460*mib, 0), "tarn trash empty")
+	h.refuses(h.job("a", 460*mib, 0), "tarn trash list")
 	rig.Must(t, h.Room().Check(t.Context(), h.job("a", 440*mib, 0), &room.Plan{}))
 
 	unknown := h.job("a", 0, 440*mib)

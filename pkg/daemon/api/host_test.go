@@ -27,7 +27,7 @@ const namesForRouters = `ApplyRollback CancelReplacement CancelRestore ChooseBac
 	ExchangeReplacement FollowRestore ForgetBackups GetInfo GetReport GetSummary GrowRestored InitBackups ListBackups ListNames
 	ListRecoverable ListReplicas ListSnapshots ListTrash ListVolumes PlanDiscard PlanReplacement PlanRollback Protect
 	ReadBackupFiles ReadSnapshotFiles ReleaseRestore RestoreBackups RestoreReplacement RestoreTrashed RunBackups SalvageBackups
-	TakeOver VerifyBackups`
+	TakeOver TakeSnapshots VerifyBackups`
 
 func TestARouterGetsOnlyItsCalls(t *testing.T) {
 	got := slices.Sorted(maps.Keys(hostWithAllCalls(t).ForRouters().Handlers()))
