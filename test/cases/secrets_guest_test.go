@@ -202,8 +202,8 @@ func (h *secretSearch) wantNoneLeaked(t *testing.T) {
 }
 
 // Secrets never appear in logs, responses, arguments, stage records or properties. CHAP
-// credentials exist only while the disk is in use: in one file, in configfs and in
-// open-iscsi's node record.
+// credentials exist only while the disk is in use: in one file of the controller, in one of the
+// node's runDir, in configfs and in open-iscsi's node record.
 func TestSecretsAreOnlyWhereTheyBelong(t *testing.T) {
 	d := ownDaemon(t, "secret", "--chap", "secrets")
 	h := newHunt(t, d, "chap")
@@ -211,7 +211,10 @@ func TestSecretsAreOnlyWhereTheyBelong(t *testing.T) {
 	look := func(inUse bool) {
 		t.Helper()
 		if files := h.filesWithSecret(t, inUse); inUse {
-			wantKept(t, h.kept, files)
+			ofNode := filepath.Join(d.Dir, "run", "node-chap-io.github.tarn-csi")
+			isOfNode := func(file string) bool { return filepath.Dir(file) == ofNode }
+			wantKept(t, h.kept, slices.DeleteFunc(slices.Clone(files), isOfNode))
+			wantKept(t, ofNode, slices.DeleteFunc(files, func(file string) bool { return !isOfNode(file) }))
 		} else if len(files) > 0 {
 			t.Errorf("secrets are left in %q", files)
 		}

@@ -270,6 +270,8 @@ var (
 	wrapped = regexp.MustCompile(`"(ciphertext|keyID)":"[^"]*"`)
 	// A volume that is removed and created again shifts device numbers and guids.
 	serial = regexp.MustCompile(`(Minor: |"guid":")\d+`)
+	// The ID of a publication is a time in milliseconds.
+	publication = regexp.MustCompile(`\b\d{13}\b`)
 )
 
 // Normalize replaces the values that differ between runs with placeholders.
@@ -278,6 +280,7 @@ func Normalize(text string) string {
 	text = uuid.ReplaceAllString(text, "UUID")
 	text = hash.ReplaceAllString(text, "HASH")
 	text = serial.ReplaceAllString(text, "${1}N")
+	text = publication.ReplaceAllString(text, "PUBLICATION")
 	text = when.ReplaceAllString(text, "TIME")
 	text = temp.ReplaceAllString(text, "/TEMP/")
 	return hba.ReplaceAllString(text, "iblock_N")
