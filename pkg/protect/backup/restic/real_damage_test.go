@@ -97,7 +97,7 @@ func TestCorruptIndex(t *testing.T) {
 	s.answer("GET .*/data/.", http.StatusForbidden)
 	fails(t, errOf(f.Repair(ctx, found)), "403")
 	s.heal()
-	equal(t, must(f.Repair(ctx, found)), nil)
+	equal(t, len(must(f.Repair(ctx, found))), 0)
 	equal(t, must(f.Check(ctx, "")), Damage{})
 	f.holds(id, data)
 }

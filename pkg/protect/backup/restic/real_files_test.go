@@ -80,7 +80,7 @@ func TestDirectoryIsLostBetweenListAndDump(t *testing.T) {
 			return nil
 		}
 		return errors.Join(os.Remove(pack), os.RemoveAll(f.config.CacheDir))
-	}), "of 8 files and directories")
+	}), "tarn backup verify") // only the comparison notices this before restic 0.20
 }
 
 func TestHostOfAnotherScriptHidesNoBackup(t *testing.T) {
