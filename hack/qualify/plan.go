@@ -66,7 +66,7 @@ var ownPieces = []piece{
 
 	backups("backup", "Files Disks Delete Trash Clones Rollback Drain Keys RecursiveSnapshots Thick FullPool Reconcile PrivateMounts Manual ScheduleAndRetention Mistakes").
 		core("files and disks return from their backups, also after clones, rollbacks and the trash"),
-	backups("backup-content", "Browse WritesDuringTheSnapshot MappedWrites LongPaths SmallHolesTakeNoSpace RebindOfADisk RebindWithAnInheritedKey ResticAlone RepeatedRestore Installations Upgrade UpgradeOfAnIdleDisk UpgradeRecordsChoices Password").
+	backups("backup-content", "Browse WritesDuringTheSnapshot MappedWrites LocalBackupSkipsAFileWithoutData LongPaths SmallHolesTakeNoSpace RebindOfADisk RebindWithAnInheritedKey ResticAlone RepeatedRestore Installations Upgrade UpgradeOfAnIdleDisk UpgradeRecordsChoices Password").
 		core("a backup equals its snapshot, and older or foreign data never wins"),
 	backups("backup-versions", "CommandsOfOtherVersions CommandsWithoutADaemon"),
 	backups("backup-local", "MappedWrites LocalBackupReadsAllFilesOnlyAfterAMappedWrite ReadCost").on("trixie"),

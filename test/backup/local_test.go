@@ -104,3 +104,20 @@ func TestLocalBackupReadsAllFilesOnlyAfterAMappedWrite(t *testing.T) {
 	}
 	h.wantClean()
 }
+
+func TestLocalBackupSkipsAFileWithoutData(t *testing.T) {
+	h := newHost(t, newStore(t))
+	files := h.create("data", "nfs", 16*mib, "localAccess=true")
+	pod := files.startPod()
+	check(t, os.WriteFile(pod+"/sparse", nil, 0o644), os.Truncate(pod+"/sparse", 8*mib))
+	created := time.Now()
+	patiently.Until(t, "a ctime that is not recent", func() bool { return time.Since(created) > 3*time.Second })
+	var readBytes int64
+	for _, neighbor := range []string{"a", "b", "c"} {
+		check(t, os.WriteFile(pod+"/"+neighbor, random(1000), 0o644))
+		readBytes = h.backup("run", 1)[0].Transfer.ReadBytes
+	}
+	if readBytes >= mib {
+		t.Errorf("the third backup has read %d bytes", readBytes)
+	}
+}

@@ -79,7 +79,7 @@ func (r *run) reuse(items ...*item) {
 	for _, it := range items {
 		last := it.series.Sound().Newest()
 		it.IsIdle, it.draft.DataBytes, it.draft.GUID = true, last.DataBytes, last.GUID
-		it.draft.Frozen, it.draft.Segments, it.draft.SameAs = last.Frozen, last.Segments, last.SameAs
+		it.draft.Frozen, it.draft.Segments, it.draft.SameAs, it.draft.Hollow = last.Frozen, last.Segments, last.SameAs, last.Hollow
 		it.draft.SetData(last.Data, 0, 0)
 		it.draft.Uploaded = last.UploadTime()
 	}

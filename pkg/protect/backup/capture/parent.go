@@ -36,7 +36,7 @@ func (r *run) parentOf(ctx context.Context, it *item, s source) (restic.Parent, 
 		r.Pools.Log(it.Volume.ID).WithError(doubt).Warn("reading all files of a dataset")
 		return restic.Parent{}, nil
 	}
-	parent.Written = written
+	parent.Written, parent.Hollow = written, last.Hollow
 	return parent, nil
 }
 

@@ -75,6 +75,7 @@ func (r *run) readAsJob(ctx context.Context, it *item, snapshot string) (err err
 	}
 	saved, err := r.Target.Repository.SaveFiles(ctx, mount, parent, b.Tags(), r.progressOf(it))
 	b.SetData(saved.ID, saved.ReadBytes, saved.UploadedBytes)
+	b.Hollow = saved.Hollow
 	if incomplete, ok := errors.AsType[*restic.IncompleteError](err); ok {
 		b.Missing, err = incomplete.Missing, nil
 	}

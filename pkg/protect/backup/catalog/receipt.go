@@ -102,6 +102,8 @@ type Additions struct {
 	Since time.Time  `json:"since,omitzero"`
 	// Frozen bounds the instant of a filesystem's ZFS snapshot. Without it, the next backup reads all files.
 	Frozen Span `json:"frozen,omitzero"`
+	// Hollow is restic.Saved.Hollow.
+	Hollow []uint64 `json:"hollow,omitempty"`
 	// Missing names the files that restic could not read, or the ranges of a disk that the backup has as zeros.
 	Missing volume.Missing `json:"missing,omitzero"`
 	// Unreadable names the ranges of a disk that the pool could not read, including those that the parent had.

@@ -193,3 +193,26 @@ func TestOnlyChangedFilesCountAsRead(t *testing.T) {
 	second := must(f.SaveFiles(t.Context(), bind(source), Parent{ID: first.ID, From: frozen, To: frozen}, nil, nil))
 	equal(t, []int64{first.ReadBytes, second.ReadBytes, second.UploadedBytes / 10_000}, []int64{50_000, 20_000, 2})
 }
+
+func TestAFileWithoutDataIsComparedOnlyOnce(t *testing.T) {
+	f, source, target := newFixture(t), t.TempDir(), t.TempDir()
+	const size = 8 << 20
+	file := source + "/sparse"
+	ok(t, errors.Join(os.WriteFile(file, nil, 0o600), os.Truncate(file, size)))
+	var s unix.Stat_t
+	ok(t, unix.Stat(file, &s))
+	last := must(f.SaveFiles(t.Context(), bind(source), Parent{}, nil, nil))
+	readBytes := func(written ...uint64) int64 {
+		later := time.Now().Add(time.Hour) // no ctime counts as recent
+		last = must(f.SaveFiles(t.Context(), bind(source), Parent{ID: last.ID, From: later, To: later, Written: written, Hollow: last.Hollow}, nil, nil))
+		return last.ReadBytes
+	}
+	equal(t, []int64{readBytes(s.Ino), readBytes(s.Ino), readBytes(), readBytes(s.Ino)}, []int64{size, 0, 0, 0})
+
+	ok(t, os.WriteFile(file, bytes.Repeat([]byte("a"), size), 0o600))
+	equal(t, readBytes(s.Ino), size)
+	ok(t, errors.Join(os.Truncate(file, 0), os.Truncate(file, size)))
+	equal(t, readBytes(s.Ino), size)
+	ok(t, f.RestoreFiles(t.Context(), last.ID, bind(target), nil))
+	equal(t, describe(t, target), describe(t, source))
+}

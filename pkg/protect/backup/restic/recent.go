@@ -26,7 +26,12 @@ type Parent struct {
 	From, To time.Time
 	// Written has the sorted inode numbers of files whose content may have changed since then, whatever their times are.
 	Written []uint64
+	// Hollow is the Saved.Hollow of that snapshot.
+	Hollow []uint64
 }
+
+// maxHollow limits the size of a receipt. Each backup can read the further files again.
+const maxHollow = 100
 
 // maxRecentBytes limits the paths to compare, because restic matches each name against all of them.
 const maxRecentBytes = 256 << 10
@@ -41,6 +46,8 @@ type recentFiles struct {
 	bytes int
 	// changedBytes is the size of those files, and of the files with a later ctime.
 	changedBytes int64
+	// hollow is the result for Saved.Hollow.
+	hollow []uint64
 }
 
 // findRecent returns paths that start with /data. If isKnown is false, any file can be recent.
@@ -93,15 +100,41 @@ func (f *recentFiles) visit(ctx context.Context, at int, name, path string) erro
 	case unix.S_IFDIR:
 		return f.walk(ctx, at, name, path)
 	case unix.S_IFREG:
-		return f.visitFile(path, &s)
+		return f.visitFile(at, name, path, &s)
 	}
 	return nil
 }
 
-func (f *recentFiles) visitFile(path string, s *unix.Stat_t) error {
-	changed := time.Unix(s.Ctim.Unix())
+// hasWrittenContent exempts a file that had only zeros in the parent, and still has no data. ZFS lists such a file
+// whenever a neighboring inode changes.
+func (f *recentFiles) hasWrittenContent(at int, name string, s *unix.Stat_t) (bool, error) {
 	_, isListed := slices.BinarySearch(f.Written, s.Ino)
-	hasWrittenContent := isListed && s.Size > 0
+	wasHollow := slices.Contains(f.Hollow, s.Ino)
+	if s.Size == 0 || !isListed && !wasHollow {
+		return false, nil
+	}
+	fd, err := unix.Openat(at, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false, err
+	}
+	_, err = unix.Seek(fd, 0, unix.SEEK_DATA)
+	isHollow := errors.Is(err, unix.ENXIO)
+	if isHollow {
+		err = nil
+	}
+	if isHollow && len(f.hollow) < maxHollow && !slices.Contains(f.hollow, s.Ino) {
+		f.hollow = append(f.hollow, s.Ino)
+	}
+	isStillHollow := wasHollow && isHollow
+	return isListed && !isStillHollow, errors.Join(err, unix.Close(fd))
+}
+
+func (f *recentFiles) visitFile(at int, name, path string, s *unix.Stat_t) error {
+	changed := time.Unix(s.Ctim.Unix())
+	hasWrittenContent, err := f.hasWrittenContent(at, name, s)
+	if err != nil {
+		return err
+	}
 	if changed.Before(f.From) && !hasWrittenContent {
 		return nil
 	}

@@ -19,10 +19,12 @@ type Saved struct {
 	// ReadBytes counts the data that was read from the volume. It is an estimate for files with a parent.
 	// UploadedBytes counts the new data in the repository, after compression.
 	ReadBytes, UploadedBytes int64
+	// Hollow has the inode numbers of some files that have a size, but no data.
+	Hollow []uint64
 }
 
 func (o *output) saved() Saved {
-	return Saved{o.summary.SnapshotID, o.summary.BytesProcessed, o.summary.BytesAdded}
+	return Saved{ID: o.summary.SnapshotID, ReadBytes: o.summary.BytesProcessed, UploadedBytes: o.summary.BytesAdded}
 }
 
 // SaveFiles saves a filesystem as /data. It skips the files that are unchanged since
@@ -55,6 +57,9 @@ func (r *Repository) saveChanges(ctx context.Context, m Mount, parent Parent, ta
 		return Saved{}, cmp.Or(err, ErrUnfitParent)
 	}
 	saved.ReadBytes = recent.changedBytes // restic's total includes the files that it has skipped
+	if incomplete == nil {
+		saved.Hollow = recent.hollow
+	}
 	return saved, incomplete
 }
 
