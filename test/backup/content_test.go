@@ -137,7 +137,7 @@ func TestLongPaths(t *testing.T) {
 	h.wantProblem("lacks /000")
 	h.tarn("backup restore shop/data --path file --to " + h.pool.Dir + "/complete")
 	h.wantText(h.sh("cat", h.pool.Dir+"/complete/file"), "complete")
-	h.follow(h.commands("restore.md", "missing-files")...)
+	h.follow(h.commands("backup-rescue.md", "missing-files")...)
 	copied = files.from(h.backup("restore shop/data --as data-restored --incomplete", 1)[0])
 	copied.wantFile("file", "third")
 	copied.wantFile(long, "deep")
@@ -163,7 +163,7 @@ func TestResticAlone(t *testing.T) {
 	h = newHost(t, s)
 	h.pair()
 	h.tarn("backup verify")
-	h.follow(h.commands("restore.md", "restore-with-restic-alone")...)
+	h.follow(h.commands("backup-rescue.md", "restore-with-restic-alone")...)
 	h.wantContent(h.pool.Dir+"/files/data", tree)
 	h.wantContent(h.pool.Dir+"/disk/disk.img", image)
 	var stat unix.Stat_t

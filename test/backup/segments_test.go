@@ -55,7 +55,7 @@ func TestSegmentsByTheManual(t *testing.T) {
 	disk := h.create("db", "block", 37*mib)
 	for _, form := range []string{"full", "incremental"} { // the first has no segment
 		id := disk.wantForm(form).Data
-		h.follow(strings.Replace(h.script("restore.md", "join-the-segments-of-a-disk"), "c41d08aa", id, 1))
+		h.follow(strings.Replace(h.script("backup-rescue.md", "join-the-segments-of-a-disk"), "c41d08aa", id, 1))
 		h.wantContent(h.pool.Dir+"/joined/disk.img", h.content(disk.path()))
 		check(t, os.RemoveAll(h.pool.Dir+"/joined"), writeAt(disk.path(), 4*mib-9, random(changeBytes)), writeAt(disk.path(), 37*mib-9, random(9)))
 	}

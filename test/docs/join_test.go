@@ -12,7 +12,7 @@ import (
 
 // The find of BusyBox and of macOS lacks -printf. The lines must then give no image, because it would have only zeros.
 func TestJoiningSegmentsStopsIfFindFails(t *testing.T) {
-	page, err := os.ReadFile("../../docs/restore.md")
+	page, err := os.ReadFile("../../docs/backup-rescue.md")
 	if err != nil {
 		t.Fatal(err)
 	}
