@@ -69,7 +69,7 @@ func (s *Service) createRecord(ctx context.Context, req *Request) (*record, erro
 	case err != nil:
 		return nil, err
 	case !isEphemeral(v):
-		return nil, fault.New(fault.Exists, "volume %s exists and is not ephemeral: delete it first", rec.VolumeID)
+		return nil, fault.New(fault.Exists, "volume %s exists and is not ephemeral: recreate the pod, which gives its volume another ID", rec.VolumeID)
 	}
 	s.limitMu.Lock()
 	defer s.limitMu.Unlock()

@@ -82,6 +82,7 @@ var actions = []*action{
 	{text: "turns backups off during an upload of CLAIM", needs: both(isProtected, isOnline), run: (*site).interruptUpload},
 	{text: "restores CLAIM for a trial, and leaves the copy unused", needs: hasBackup, run: func(s *site, c *claim) { s.restoreLast(c, s.newName("trial")) }},
 	{text: "restores CLAIM for a trial, and writes to the copy", needs: hasBackup, run: (*site).tryOut},
+	{text: "restores CLAIM for a trial, discards the copy, and uses its name again", needs: hasBackup, run: (*site).discardTrial},
 	{text: "restores an old backup for CLAIM, and leaves the copy unused", needs: hasBackup, run: func(s *site, c *claim) { s.restoreOldest(c) }},
 	{text: "replaces the data of CLAIM in place", needs: both(isBound, hasBackup), run: (*site).replaceInPlace},
 	{text: "undoes the replacement of CLAIM", isCommon: true, needs: canUndo, run: (*site).undoReplacement},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/discard"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
@@ -102,6 +103,35 @@ func (s *site) tryOut(c *claim) {
 	s.write(trial)
 	s.idle()
 	s.deleteClaim(trial)
+}
+
+// discardTrial backs up a written copy and discards it. The next claim of its name must start empty.
+func (s *site) discardTrial(c *claim) {
+	trial := &claim{name: s.newName("trial")}
+	s.bindByHand(trial, s.restoreLast(c, trial.name).ID.String())
+	s.write(trial)
+	if isProtected(s, trial) {
+		s.backUp(trial)
+	}
+	d, pv := s.volumeOf(trial), s.release(trial)
+	service := discard.Service{Volumes: d.host.Service, Backups: d.host.backups}
+	req := discard.Request{Scope: s.scopeOf(d.UUID, ""), Copy: discard.Copy{Volume: pv.VolumeID}}
+	var err error
+	if req.Copy, err = service.Plan(s.ctx(), req); err != nil { // such as in a full pool
+		s.note("the discard refuses: %v", err)
+		s.reclaim(pv)
+		return
+	}
+	result, err := service.Discard(s.ctx(), req)
+	s.must(cmp.Or(err, failure(result.Warnings)))
+	delete(s.cluster.pvs, pv.Name)
+	s.discarded[d.UUID] = time.Now()
+	s.releasePromises(func(p promised, _ time.Time) bool { return p.uuid == d.UUID })
+
+	next := &claim{name: trial.name}
+	s.apply(next, "")
+	s.require(next.data == "", wrongData, "%s has %q from the discarded copy", next.name, next.data)
+	s.deleteClaim(next)
 }
 
 // restoreOldest makes a copy for the claim from the oldest backup of its volume.

@@ -10,7 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
-// The classes promise a claim's last keptBackups backups. The last one of replaced data stays for keptDays.
+// The classes promise a claim's last keptBackups backups. The last one of replaced or discarded data stays for keptDays.
 const keptBackups, keptDays = 2, 3
 
 // ledger remembers the volumes, snapshots and backups, so that audit notices when one of them ends.
@@ -21,8 +21,8 @@ type ledger struct {
 	older map[string]map[string]bool
 	// promises has the time until which each volume or snapshot must last.
 	promises map[promised]time.Time
-	// exchanged has the time at which an exchange has last replaced each volume.
-	exchanged map[string]time.Time
+	// exchanged has the time at which an exchange has last replaced each volume, and discarded that of its discard.
+	exchanged, discarded map[string]time.Time
 	// listed has the backups of the last audit, and receipts caches their decoding.
 	listed   []stored
 	receipts map[string]catalog.Receipt
@@ -36,7 +36,7 @@ type promised struct{ site, uuid, snapshot string }
 func newLedger() *ledger {
 	return &ledger{
 		states: map[string][]string{}, older: map[string]map[string]bool{}, promises: map[promised]time.Time{},
-		exchanged: map[string]time.Time{}, receipts: map[string]catalog.Receipt{},
+		exchanged: map[string]time.Time{}, discarded: map[string]time.Time{}, receipts: map[string]catalog.Receipt{},
 	}
 }
 
@@ -131,6 +131,9 @@ func (w *world) auditBackups(actor *site) {
 		}
 		w.require(b.Host == actor.name, foreignRemoval, "%s has removed a backup of %s", actor.name, b.Host)
 		w.require(w.isForgetting || !actor.dependsOn(b, after), earlyEnd, "retention has removed the only backup with the data of %s", b.Label())
+		if at, wasDiscarded := w.discarded[b.UUID]; wasDiscarded && time.Since(at) >= keptDays*24*time.Hour {
+			continue
+		}
 		exchangedAt, wasExchanged := w.exchanged[b.UUID]
 		newer := slices.DeleteFunc(slices.Clone(after), func(next stored) bool {
 			isOfSeries := next.UUID == b.UUID || wasExchanged && next.Owner.HasClaimOf(b.Owner)

@@ -84,7 +84,7 @@ func (b Backups) checkDisplacesNoData(ctx context.Context, scope backup.Scope, c
 	}
 	if at := slices.IndexFunc(earlier, func(id string) bool { return !copyID.MatchString(id) && !cloneID.MatchString(id) }); at >= 0 {
 		return fault.New(fault.Precondition, "volume %s is not a trial copy, because it has taken the place of %s as the data of claim %s: "+
-			"to go back, delete the claim, and choose that volume for the next one", c.Volume, earlier[at], c.Owner)
+			"to go back, save what was written to this volume, delete the claim, and choose that volume for the next one", c.Volume, earlier[at], c.Owner)
 	}
 	if len(list.Failures) > 0 {
 		return fault.New(fault.Unavailable, "cannot check whether claim %s has had a volume of its own: %s", c.Owner, strings.Join(list.Failures, "; "))
@@ -117,7 +117,7 @@ func (x index) originalOf(c discard.Copy) (none api.Names, _ error) {
 		return none, fmt.Errorf("cannot find the original of volume %s: %w", c.Volume, x.unread)
 	case at < 0:
 		return none, fault.New(fault.Precondition, "volume %s may have the only data of its original %s, which is in no pool of these hosts: "+
-			"see `tarn trash list`, or run the command in a router if another host has it; to remove the copy all the same, set its PersistentVolume's policy to Delete, and delete its claim", c.Volume, volume.Printable(c.Original))
+			"see `tarn trash list`, or run the command in a router if another host has it; to destroy the copy all the same, although it may be the last of that data, set its PersistentVolume's policy to Delete, and delete its claim", c.Volume, volume.Printable(c.Original))
 	case x.volumes[at].Owner.HasClaimOf(c.Owner):
 		return none, fault.New(fault.Precondition, "volume %s is not a trial copy, because it has the claim of its original, %s", c.Volume, c.Owner)
 	}

@@ -119,7 +119,7 @@ func tombstoneOrphan(d zfs.Dataset, snapshots []zfs.Dataset) Orphan {
 	case len(ours) > 0:
 		o.Why = "a deleted volume that is kept for " + report.JoinNames(ours)
 	case len(foreign) > 0:
-		o.Why = "a deleted volume that still has snapshots from other tools. Destroy them with `zfs destroy`, or set deleteForeignSnapshots. The snapshots are: " + report.JoinNames(foreign)
+		o.Why = "a deleted volume that still has snapshots from other tools. If you no longer need its data, destroy them with `zfs destroy`, or set deleteForeignSnapshots. The snapshots are: " + report.JoinNames(foreign)
 	default:
 		o.Removal, o.Why = RemovalStopped, "a deleted volume without dependents: the daemon destroys it in the next reconcile"
 	}

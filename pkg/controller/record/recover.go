@@ -38,13 +38,13 @@ func (r *Volume) Recoverable() (Recoverable, string) {
 	for _, text := range r.Request.Capabilities {
 		c, ok := volume.ParseCapability(text)
 		if !ok {
-			return Recoverable{}, "property " + volume.PropRequest + " has an invalid capability: correct it with `zfs set` or delete the volume"
+			return Recoverable{}, "property " + volume.PropRequest + " has an invalid capability: correct it with `zfs set`"
 		}
 		v.Capabilities = append(v.Capabilities, c)
 	}
 	switch {
 	case len(v.Capabilities) == 0:
-		return Recoverable{}, "property " + volume.PropRequest + " has no capabilities: correct it with `zfs set` or delete the volume"
+		return Recoverable{}, "property " + volume.PropRequest + " has no capabilities: correct it with `zfs set`"
 	case v.CapacityBytes <= 0:
 		return Recoverable{}, "the volume's size cannot be read: set the refquota property of the dataset to the intended size"
 	}

@@ -54,7 +54,7 @@ func ReadSnapshot(id volume.SnapshotID, d zfs.Dataset) (*Snapshot, bool) {
 
 func (n *Snapshot) parse() error {
 	broken := func(property string, err error) error {
-		return fault.New(fault.Precondition, "snapshot %s: invalid property %s on %s (%v): correct it with `zfs set` or delete the snapshot",
+		return fault.New(fault.Precondition, "snapshot %s: invalid property %s on %s (%v): correct it with `zfs set`",
 			n.ID, property, n.Dataset.Name, err)
 	}
 	created, _ := n.Dataset.Own(volume.PropCreated)

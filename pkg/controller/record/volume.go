@@ -73,11 +73,7 @@ func Read(id volume.ID, d zfs.Dataset) (*Volume, bool) {
 func (r *Volume) parse() error {
 	published := r.Dataset.LocalPrefix(volume.PropNode)
 	broken := func(property string, err error) error {
-		remedy := "correct it with `zfs set` or delete the volume"
-		if len(published) > 0 {
-			remedy = "correct it with `zfs set`"
-		}
-		return fault.New(fault.Precondition, "volume %s: invalid property %s on %s (%v): %s", r.ID, property, r.Dataset.Name, err, remedy)
+		return fault.New(fault.Precondition, "volume %s: invalid property %s on %s (%v): correct it with `zfs set`", r.ID, property, r.Dataset.Name, err)
 	}
 	// Parse the publications first, so that Delete refuses a published volume even if other
 	// properties are invalid.

@@ -38,7 +38,7 @@ func (c *Checker) exports(ctx context.Context, client *zfs.Client, p config.Pool
 		return
 	}
 	if len(seen.broken) > 0 {
-		add(fail("volumes of "+p.Name, "set the properties again or delete the volume", "%s", volume.ShortList(seen.broken)))
+		add(fail("volumes of "+p.Name, "set the properties again", "%s", volume.ShortList(seen.broken)))
 	}
 	if c.cfg.LocalOnly {
 		add(seen.localOnlyFinding(p.Name))

@@ -220,7 +220,7 @@ func (r receiver) checkHandover(ctx context.Context, l local) error {
 // checkNoneVanished prevents a handover that would bring old data back without a decision.
 func (r receiver) checkNoneVanished() error {
 	if names := r.Status().Vanished; len(names) > 0 {
-		return fault.New(fault.Precondition, "only the target still has the volumes %s: run `tarn pool restore` or `tarn pool discard` there", volume.ShortList(names))
+		return fault.New(fault.Precondition, "only the target still has the volumes %s: run `tarn pool restore` there, or destroy these last copies with `tarn pool discard`", volume.ShortList(names))
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func (c *call) finish(ctx context.Context) error {
 		}
 	}
 	if c.answer.IsDeleted {
-		c.note("the volume is in the trash, where it does not expire: to free its space, run `zfs destroy %s`, and then empty it from the trash", c.dataset.Name+safetySnapshot)
+		c.note("the volume is in the trash, where it does not expire: to destroy its data and free its space, run `zfs destroy %s`, and then empty it from the trash", c.dataset.Name+safetySnapshot)
 		return c.dropJournal(ctx)
 	}
 	return c.forget(ctx)

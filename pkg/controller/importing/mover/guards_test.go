@@ -102,7 +102,7 @@ func TestGuardsOfAnUndo(t *testing.T) {
 		{"VolumeSnapshot", volume.NFS, func(h *host) { h.MustSnapshot("s", volumeID) }, importing.Return, "a VolumeSnapshot depends"},
 		{"clone", volume.NFS, func(h *host) {
 			h.MustCreate(rig.From(rig.Request("clone", volume.NFS), rig.OfVolume(volumeID)))
-		}, importing.Return, "depends on the volume: delete it first"},
+		}, importing.Return, "depends on the volume: save any data"},
 		{"running copy", volume.NFS, func(h *host) { h.must(h.Pool.TakeSnapshot(newDataset + "@.copy." + rig.StrayUUID)) }, importing.Return, "is being copied"},
 		{"unfinished rollback", volume.ISCSI, func(h *host) { h.set(newDataset, volume.PropRollback+`={"sizeBytes":134217728}`) }, importing.Return, "is unfinished"},
 		{"name taken", volume.NFS, func(h *host) { h.must(h.Pool.Make(oldDataset)) }, importing.Return, "has taken the name"},

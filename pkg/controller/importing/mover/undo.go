@@ -66,11 +66,11 @@ func (c *call) checkDependents(ctx context.Context) error {
 		switch {
 		case !isSnapshot || record.IsBackupSnapshot(s.Name):
 		case len(s.Clones()) > 0 && (s.Bytes("createtxg") >= c.journal.Since || !record.IsForeignSnapshot(s)):
-			return refusal("the clone %s depends on the volume: delete it first", s.Clones()[0])
+			return refusal("the clone %s depends on the volume: save any data of the clone that you need, and delete it first", s.Clones()[0])
 		case strings.HasPrefix(name, record.CopyPrefix):
 			return refusal("a clone is being copied from the volume: wait for it")
 		case record.IsMarked(s) && !record.IsHiddenName(name):
-			return refusal("a VolumeSnapshot depends on the volume (%s): delete it first", name)
+			return refusal("a VolumeSnapshot depends on the volume (%s): if you no longer need that earlier state, delete it first", name)
 		}
 	}
 	return pool.WrapError(err, "list the snapshots of %s", c.dataset.Name)

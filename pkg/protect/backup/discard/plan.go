@@ -108,9 +108,9 @@ func checkIsTrial(v *record.Volume) error {
 	case isReplacement:
 		return fault.New(fault.Precondition, "volume %s is not a trial copy, because it belongs to a replacement: see `tarn backup restore --help` for --undo and --cancel", v.ID)
 	case v.Assignment().Turn > 0:
-		return fault.New(fault.Precondition, "volume %s is not a trial copy, because a rebind has given it to a claim: to remove it, delete that claim", v.ID)
+		return fault.New(fault.Precondition, "volume %s is not a trial copy, because a rebind has given it to a claim: to give up its data, delete that claim", v.ID)
 	case !isRestoredCopy:
-		return fault.New(fault.Precondition, "volume %s is not a trial copy, because `backup restore --as` has not made it: to remove it, delete its claim", v.ID)
+		return fault.New(fault.Precondition, "volume %s is not a trial copy, because `backup restore --as` has not made it: to give up its data, delete its claim", v.ID)
 	case restored.TrialClaim != "" && restored.TrialClaim != claim:
 		return fault.New(fault.Precondition, "volume %s is no longer a trial copy, because it was restored for %s and now belongs to claim %s", v.ID, volume.Printable(restored.TrialClaim), claim)
 	}

@@ -47,7 +47,7 @@ func (h *Host) identify(ctx context.Context, req *provision.FillRequest, b catal
 			return v, nil
 		}
 	}
-	return nil, fault.New(fault.Exists, "claim %s has %d copies of this backup: delete some, or name another claim with --as", owner, maxCopies)
+	return nil, fault.New(fault.Exists, "claim %s has %d copies of this backup: remove some with `tarn backup discard`, or name another claim with --as", owner, maxCopies)
 }
 
 func (h *Host) findOriginal(ctx context.Context, id volume.ID, b catalog.Backup, o Options) (*record.Volume, error) {

@@ -69,7 +69,7 @@ func (f Findings) Concerns() (list []string) {
 			list = append(list, fmt.Sprintf(format, volume.ShortList(names)))
 		}
 	}
-	add("these volumes have vanished from the active host without a deletion: %s; run `tarn pool restore` or `tarn pool discard` on the standby", f.Vanished)
+	add("these volumes have vanished from the active host without a deletion: %s; on the standby, run `tarn pool restore`, or destroy these last copies with `tarn pool discard`", f.Vanished)
 	add("these volumes are damaged: %s; a round replaces them on a standby; after a promotion, see docs/standby-repair.md", f.Damaged)
 	add("these leftovers of rounds cannot be cleaned up: %s", f.leftovers)
 	return list
