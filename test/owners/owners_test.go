@@ -31,5 +31,6 @@ func TestOwners(t *testing.T) {
 	}
 	t.Run("ForceAfterUndo", func(t *testing.T) { forceAfterUndo(t, s) })
 	t.Run("Quota", func(t *testing.T) { importWithQuota(t, s) })
+	t.Run("Move", func(t *testing.T) { moveToAnotherNamespace(t, s) })
 	t.Run("Discard", func(t *testing.T) { discardACopy(t, s) })
 }
