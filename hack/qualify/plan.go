@@ -124,7 +124,7 @@ var ownPieces = []piece{
 	cluster("k8s-import").only("Moves").in("cmd/kubectl-tarn").byHand().alone(),
 	cluster("k8s-import").only("Kills").in("cmd/kubectl-tarn").byHand().alone(),
 	cluster("k8s-nvme"),
-	whole("owners", "owners", "TestOwners", "Import Interruption UndoWithoutEdits Upgrade Replace Restore Adoption ForceAfterUndo Quota Discard").
+	whole("owners", "owners", "TestOwners", "Import Interruption UndoWithoutEdits Upgrade Replace Restore Adoption ForceAfterUndo Quota Move Discard").
 		in("test/owners test/flux").needing("k8s-programs"),
 
 	long("volumes", "test/e2e", "BackupOfAllVolumes EncryptedSnapshotsAndClones EncryptedVolumesWithAMisbehavingKMS RollbackOfRekeyedVolumesWithoutDaemon "+
