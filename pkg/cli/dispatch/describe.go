@@ -47,16 +47,17 @@ func (d Description) LastBackup() *backup.Row {
 // Describe returns the state of a volume, and all copies of its data. If name is the ID of a volume that is lost or
 // cannot be read, it returns the error together with the copies that remain. So it does for a deleted claim, but without an ID.
 func (f *Fleet) Describe(ctx context.Context, name string) (d Description, err error) {
-	if d.ID, err = f.FindVolume(ctx, name); err == nil {
+	switch d.ID, err = f.FindVolume(ctx, name); {
+	case err == nil:
 		err = f.addVolume(ctx, &d)
-	} else if strings.Contains(name, "/") && slices.Contains(f.Pools, poolOf(name)) {
+	case strings.Contains(name, "/") && slices.Contains(f.Pools, poolOf(name)):
 		d.ID = name
-	} else if fault.Kind(err) == fault.NotFound {
+	case fault.Kind(err) == fault.NotFound:
 		if unread := f.addHistory(ctx, &d, name); len(d.History) > 0 {
 			err = errors.Join(fault.New(fault.NotFound, "%s has no volume now, but it has earlier data", volume.Printable(name)), unread)
 		}
 		return d, err
-	} else {
+	default:
 		return d, err
 	}
 	if d.Volume == nil {

@@ -47,12 +47,12 @@ func (f Finder) Find(ctx context.Context, name, snapshotName string) (State, err
 	var found []State
 	var uuids []string
 	for _, r := range deleted {
-		s, err := f.read(ctx, r, snapshotName)
-		if err == nil {
+		switch s, err := f.read(ctx, r, snapshotName); {
+		case err == nil:
 			found, uuids = append(found, s), append(uuids, r.UUID)
-		} else if fault.Kind(err) != fault.NotFound {
+		case fault.Kind(err) != fault.NotFound:
 			return State{}, err
-		} else if live.Volume == nil {
+		case live.Volume == nil:
 			missing = err
 		}
 	}

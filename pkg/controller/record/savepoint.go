@@ -9,7 +9,11 @@ import (
 )
 
 // These limits keep volume.PropSavepoints below maxProperty. MaxLabeled counts the savepoints that have a label.
-const MaxSavepoints, MaxLabeled, MaxLabel = 100, 20, 40
+const (
+	MaxSavepoints = 100
+	MaxLabeled    = 20
+	MaxLabel      = 40
+)
 
 // TrashLabel is the label of a savepoint with the last state of a volume in the trash.
 const TrashLabel = "tarn-trash"
