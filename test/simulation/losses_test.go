@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -156,8 +157,8 @@ func (s *site) checkBackupAhead(c *claim, promoted dataset) {
 func (s *site) migrate() {
 	from := s.hosts[0]
 	s.lateRequest = nil
-	_, err := from.link.pool.Migrate(s.ctx(), replica.MigrateRequest{Pool: from.pool, To: from.link.other.address.String(), MaxPause: time.Minute}, func(replica.Progress) {})
-	s.must(err)
+	survey, err := from.link.pool.Migrate(s.ctx(), replica.MigrateRequest{Pool: from.pool, To: from.link.other.address.String(), MaxPause: time.Minute}, func(replica.Progress) {})
+	s.must(cmp.Or(err, failure(survey.Obstacles)))
 	s.hosts[0], s.standby = s.standby, from
 	s.setOffline(s.isOffline)
 	for _, c := range s.existingClaims() {

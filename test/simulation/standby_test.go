@@ -153,5 +153,5 @@ type followers struct{}
 
 func (followers) Missing(context.Context, string, []string) []string    { return nil }
 func (followers) Await(context.Context, string, []string) error         { return nil }
-func (followers) Subscribers(string) []string                           { return []string{"worker-a"} }
+func (followers) Subscribers(string) []string                           { return []string{"worker-a", "worker-b"} }
 func (followers) Objections(context.Context, string, []string) []string { return nil }
