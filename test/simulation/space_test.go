@@ -35,10 +35,15 @@ func (s *site) outgrowStandby() {
 		s.must(checkSpace())
 	}
 	hasShed := len(h.snapshotsOf(dataset)) == 0
-	s.require(!hasShed || s.trashOf(h) == 0, heldSpace, "pool %s has given up the standby's snapshots before its trash", h.pool)
+	s.require(!hasShed || !h.hasOrdinaryTrash(), heldSpace, "pool %s has given up the standby's snapshots before its trash", h.pool)
 	s.require(hasShed == h.reportsFullWayBack(), heldSpace, "pool %s has the snapshots %q, and reports %q", h.pool, h.snapshotsOf(dataset), h.link.pool.Status().Concerns)
 	s.must(h.Delete(s.ctx(), v.ID))
 	s.standby.restart()
+}
+
+// hasOrdinaryTrash ignores the volumes that a claim may need.
+func (h *host) hasOrdinaryTrash() bool {
+	return slices.ContainsFunc(h.datasets(), func(d dataset) bool { return d.isInTrash && !d.IsGuarded() })
 }
 
 func (h *host) reportsFullWayBack() bool {
