@@ -65,6 +65,9 @@ func printDescription(w io.Writer, d dispatch.Description, now time.Time) error 
 	if len(d.History) > 0 {
 		parts = append(parts, historyRows(d.History))
 	}
+	if d.HistoryError != "" && d.Volume != nil {
+		parts = append(parts, [][]string{{"Warning:", "the history may be incomplete: " + d.HistoryError}, nil})
+	}
 	if d.ID != "" {
 		parts = append(parts, protectionRows(d, now))
 	}

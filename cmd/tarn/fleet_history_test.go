@@ -1,7 +1,9 @@
 package main
 
 import (
+	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,7 +28,7 @@ func TestEachCommandOfAHistoryGivesItsData(t *testing.T) {
 	a.WriteData("one", volume.NFS, "at the snapshot")
 	s.prints("snapshots create shop/web --name before", "shop/web +a/one +before")
 	a.WriteData("one", volume.NFS, "at the end")
-	s.prints("backup restore shop/web --replace --yes")
+	s.prints("backup restore shop/web --replace --yes", "the snapshot before ends when")
 	s.prints("trash list", original+" +replaced")
 	commands := commandsIn(s.prints("describe shop/web", "backup +replaced", "snapshot +replaced", "trash +replaced", "!b/two"))
 	if len(commands) != 3 {
@@ -44,6 +46,7 @@ func TestEachCommandOfAHistoryGivesItsData(t *testing.T) {
 		}
 	}
 	s.prints(commands[2] + " --yes")
+	s.prints("snapshots shop/web", "before +manual", "!tarn-trash")
 	a.WantData("one", volume.NFS, "at the end")
 }
 
@@ -55,7 +58,8 @@ func TestTheLastStateInTheTrashIsThatOfTheLastStay(t *testing.T) {
 		a.WriteData("one", volume.NFS, text)
 		rig.Must(t, a.Delete(t.Context(), id))
 		a.wantText(s.prints("clone shop/web tarn-trash"), text)
-		s.prints(commandsIn(s.fails("describe shop/web", "has no volume now", "trash +deleted"))[0], "restored a/one")
+		commands := commandsIn(s.fails("describe shop/web", "has no volume now", "trash +deleted"))
+		s.prints(commands[slices.IndexFunc(commands, func(line string) bool { return strings.HasPrefix(line, "trash") })], "restored a/one")
 	}
 	s.fails("describe shop/nothing", "does not exist")
 }
@@ -96,7 +100,9 @@ func TestProtectAsksBeforeAScheduleDestroysAnything(t *testing.T) {
 	s.prints("protect shop/web --snapshots none", "!destroys")
 	s.prints("protect shop/web --snapshots daily=2 --yes", "destroys 1 of", "daily=2")
 	s.prints("backup run shop/web")
-	s.fails("protect shop/web --backups yearly=1", "destroys 1 of its 2 backups")
+	s.fails("protect shop/web --backups yearly=1", "destroys 2 of its 2 backups")
+	s.prints("protect shop/web --backup none")
+	s.fails("protect shop/web --backup offsite --backups yearly=1", "destroys 2 of its 2 backups")
 }
 
 func TestStatusShowsAWaitingReplacement(t *testing.T) {
@@ -104,4 +110,20 @@ func TestStatusShowsAWaitingReplacement(t *testing.T) {
 	const line = "backup restore shop/web --replace "
 	s.prints(line + "--step restore --confirmed " + regexp.MustCompile(`[0-9a-f]{32}`).FindString(s.prints(line+"--dry-run --json")))
 	s.fails("status", "WAITING REPLACEMENT", "shop/web +a/restored-", "pools: 2") // no router's daemon runs
+}
+
+func TestAHistorySpansHosts(t *testing.T) {
+	s, a, b := twoRoutedHosts(t, true)
+	first := a.create("one", "web", "keepDeleted", "7d")
+	for i := range record.MaxLabeled {
+		s.prints(fmt.Sprint("snapshots create shop/web --name s", i))
+	}
+	rig.Must(t, a.Delete(t.Context(), first))
+	second := b.create("two", "web", "keepDeleted", "7d")
+	s.prints("describe shop/web", "snapshot +deleted", "trash +deleted")
+	a.wantText(s.prints("clone "+second+" s0 --as early"), "one")
+	a.wantText(s.prints("clone shop/web tarn-trash --as last"), "one")
+	rig.Must(t, b.Delete(t.Context(), second))
+	s.fails("clone shop/web tarn-trash", "several deleted volumes")
+	s.fails("clone shop/web missing", "does not exist")
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/retention"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
+	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
 )
 
 // scheduleChange has the schedules of one volume before and after `tarn protect`.
@@ -38,7 +39,9 @@ func lossesOfProtect(c *cobra.Command, hosts *client.Hosts, req provision.Protec
 		}
 	}
 	shorter = slices.DeleteFunc(changes, func(s scheduleChange) bool {
-		return s.after.Backup == "" || s.before.Backup != s.after.Backup || !isShorter(s.before.BackupRule(), s.after.BackupRule())
+		// A target that the volume has used earlier can have backups of any schedule.
+		mayShorten := s.before.Backup != s.after.Backup || isShorter(s.before.BackupRule(), s.after.BackupRule())
+		return req.Parameters[class.ParamBackups] == "" || s.after.Backup == "" || !mayShorten
 	})
 	if len(shorter) == 0 {
 		return losses, nil
@@ -93,7 +96,8 @@ func lostSnapshots(c *cobra.Command, hosts *client.Hosts, changes []scheduleChan
 				}
 			}
 		}
-		losses = append(losses, s.describeLoss("snapshots", s.before.Snapshots, s.after.Snapshots, times[s.Volume])...)
+		lost := lostTimes(s.before.Snapshots, s.after.Snapshots, times[s.Volume])
+		losses = append(losses, s.describeLoss("snapshots", s.after.Snapshots, lost, len(times[s.Volume]))...)
 	}
 	return losses, nil
 }
@@ -103,15 +107,27 @@ func lostBackups(c *cobra.Command, hosts *client.Hosts, changes []scheduleChange
 	if err != nil {
 		result.Failures = append(result.Failures, err.Error())
 	}
-	slices.SortStableFunc(result.Backups, func(a, b backup.Row) int { return cmp.Compare(a.Serial, b.Serial) })
 	for _, s := range changes {
-		var times []time.Time
+		var entries []catalog.Entry
+		var newest backup.Row
 		for _, b := range result.Backups {
-			if cmp.Or(b.CurrentVolume, b.Volume) == s.Volume && b.Target == s.Backup && !b.Damaged {
-				times = append(times, b.Time)
+			hasID := cmp.Or(b.CurrentVolume, b.Volume) == s.Volume
+			if b.Target == s.after.Backup && (hasID || b.Owner.HasClaimOf(s.Owner)) {
+				if entries = append(entries, b.Entry); hasID && b.Serial > newest.Serial {
+					newest = b
+				}
 			}
 		}
-		losses = append(losses, s.describeLoss("backups", s.before.BackupRule(), s.after.BackupRule(), times)...)
+		if newest.UUID == "" {
+			continue
+		}
+		var lost []time.Time
+		for _, e := range catalog.LostWith(entries, newest.UUID, s.after.BackupRule(), time.Now()) {
+			if lost = append(lost, e.Time); e.UUID != newest.UUID && e.ID() == lastOf(entries, e.UUID) {
+				losses = append(losses, fmt.Sprintf("%s: the new schedule destroys the last backup of its replaced data, from %s", nameOfVolume(s.Owner, s.Volume), printTime(e.Time)))
+			}
+		}
+		losses = append(losses, s.describeLoss("backups", s.after.BackupRule(), lost, len(entries))...)
 	}
 	for _, failure := range result.Failures {
 		losses = append(losses, "the new schedule may destroy backups that cannot be listed: "+failure)
@@ -119,18 +135,28 @@ func lostBackups(c *cobra.Command, hosts *client.Hosts, changes []scheduleChange
 	return losses
 }
 
-// describeLoss returns one line, or none. The times must be in the order of creation.
-func (s scheduleChange) describeLoss(what string, before, after retention.Rule, times []time.Time) []string {
-	var lost []time.Time
+// lastOf returns the ID of a volume's last backup, which must exist.
+func lastOf(entries []catalog.Entry, uuid string) string {
+	own := slices.DeleteFunc(slices.Clone(entries), func(e catalog.Entry) bool { return e.UUID != uuid })
+	return slices.MaxFunc(own, func(a, b catalog.Entry) int { return cmp.Compare(a.Serial, b.Serial) }).ID()
+}
+
+// lostTimes returns those that only the first rule keeps. The times must be in the order of creation.
+func lostTimes(before, after retention.Rule, times []time.Time) (lost []time.Time) {
 	wasKept := before.Keep(times)
 	for i, isKept := range after.Keep(times) {
 		if wasKept[i] && !isKept {
 			lost = append(lost, times[i])
 		}
 	}
+	return lost
+}
+
+// describeLoss returns one line, or none.
+func (s scheduleChange) describeLoss(what string, rule retention.Rule, lost []time.Time, total int) []string {
 	if len(lost) == 0 {
 		return nil
 	}
 	return []string{fmt.Sprintf("%s: the schedule %s destroys %d of its %d %s for good, from %s to %s",
-		nameOfVolume(s.Owner, s.Volume), after, len(lost), len(times), what, printTime(lost[0]), printTime(lost[len(lost)-1]))}
+		nameOfVolume(s.Owner, s.Volume), rule, len(lost), total, what, printTime(lost[0]), printTime(lost[len(lost)-1]))}
 }

@@ -32,6 +32,8 @@ type Description struct {
 	BackupsError string       `json:"backupsError,omitempty"`
 	// History has all that the claim can go back to, including the data of its earlier volumes.
 	History []Point `json:"history"`
+	// HistoryError names the pools that History lacks.
+	HistoryError string `json:"historyError,omitempty"`
 }
 
 // LastBackup returns the newest backup that is complete and undamaged, or nil.
@@ -53,8 +55,8 @@ func (f *Fleet) Describe(ctx context.Context, name string) (d Description, err e
 	case strings.Contains(name, "/") && slices.Contains(f.Pools, poolOf(name)):
 		d.ID = name
 	case fault.Kind(err) == fault.NotFound:
-		if unread := f.addHistory(ctx, &d, name); len(d.History) > 0 {
-			err = errors.Join(fault.New(fault.NotFound, "%s has no volume now, but it has earlier data", volume.Printable(name)), unread)
+		if f.addHistory(ctx, &d, name); len(d.History) > 0 {
+			err = fault.New(fault.NotFound, "%s has no volume now, but it has earlier data", volume.Printable(name))
 		}
 		return d, err
 	default:
@@ -67,9 +69,7 @@ func (f *Fleet) Describe(ctx context.Context, name string) (d Description, err e
 			err = errors.Join(err, unread)
 		}
 	}
-	if unread := f.addHistory(ctx, &d, d.ID); err == nil {
-		err = unread
-	}
+	f.addHistory(ctx, &d, d.ID)
 	return d, err
 }
 
@@ -90,22 +90,24 @@ func (f *Fleet) addVolume(ctx context.Context, d *Description) error {
 	return nil
 }
 
-// addHistory also sets the backups. It reads only the pool of a live volume, so that a hung pool elsewhere causes no delay.
-func (f *Fleet) addHistory(ctx context.Context, d *Description, name string) error {
-	pools, names, own := f.Pools, []string{name}, name
-	if d.ID != "" {
-		pools = []string{poolOf(d.ID)}
-	}
+// addHistory also sets the backups.
+func (f *Fleet) addHistory(ctx context.Context, d *Description, name string) {
+	names := []string{name}
 	if v := d.Volume; v != nil {
-		own = v.UUID // a rebind changes the ID
-		names = distinct([]string{v.UUID, cmp.Or(v.Owner.String(), v.UUID)})
+		names = distinct([]string{v.UUID, cmp.Or(v.Owner.String(), v.UUID)}) // a rebind changes the ID
 	}
-	trash, trashErr := listPools(ctx, f, api.ListPoolTrash, pools...)
-	snapshots, snapshotsErr := listPools(ctx, f, api.ListSnapshots, pools...)
 	backups := f.listBackups(ctx, d, catalog.Selection{Names: names, IsConfined: d.Volume != nil, WithFormer: true})
-	d.History = historyOf(name, d.Volume, trash, snapshots, backups)
-	d.Backups = slices.DeleteFunc(backups, func(b backup.Row) bool { return d.Volume != nil && b.UUID != own })
-	return cmp.Or(trashErr, snapshotsErr)
+	limited, cancel := context.WithTimeout(ctx, answerTimeout) // a hung pool elsewhere must not hide the rest
+	defer cancel()
+	trash, trashErr := listPools(limited, f, api.ListPoolTrash, f.Pools...)
+	h := newHistory(name, d.Volume, trash, backups)
+	pools := f.Pools
+	if d.Volume != nil {
+		pools = distinct(append(idsOf(h.trashed, func(e report.TrashEntry) string { return poolOf(e.ID) }), poolOf(d.ID)))
+	}
+	snapshots, snapshotsErr := listPools(ctx, f, api.ListSnapshots, pools...)
+	d.History, d.HistoryError = h.list(snapshots, backups), report.ErrorText(cmp.Or(trashErr, snapshotsErr))
+	d.Backups = slices.DeleteFunc(backups, func(b backup.Row) bool { return d.Volume != nil && b.UUID != d.Volume.UUID })
 }
 
 // listBackups reads the repositories, because the time on the volume stays when a backup is removed or damaged.

@@ -12,16 +12,25 @@ import (
 )
 
 // ReadSnapshotFiles accepts any name of a live or deleted volume. An error of receive ends the call.
-func (f *Fleet) ReadSnapshotFiles(ctx context.Context, r browse.SnapshotRequest, receive func(browse.Piece) error) (err error) {
-	var id string
-	if r.VolumeID, id, err = f.findAnyVolume(ctx, r.VolumeID); err != nil {
+func (f *Fleet) ReadSnapshotFiles(ctx context.Context, r browse.SnapshotRequest, receive func(browse.Piece) error) error {
+	var failure error
+	err := f.withState(ctx, r.VolumeID, r.Snapshot, func(passed, id string) error {
+		h, err := f.hostOf(id)
+		if err != nil {
+			return err
+		}
+		part, hasBegun := r, false
+		part.VolumeID = passed
+		err = readFiles(ctx, h, api.ReadSnapshotFiles, part, func(p browse.Piece) error {
+			hasBegun = true
+			return receive(p)
+		})
+		if hasBegun { // a missing file is no reason to search for another volume
+			failure, err = err, nil
+		}
 		return err
-	}
-	h, err := f.hostOf(id)
-	if err != nil {
-		return err
-	}
-	return readFiles(ctx, h, api.ReadSnapshotFiles, r, receive)
+	})
+	return cmp.Or(err, failure)
 }
 
 // ReadFiles reads the backup that a restore would use, even if its pool is lost. An error of receive ends the call.

@@ -21,7 +21,7 @@ type Point struct {
 	Place string `json:"place"`
 	// UUID is that of the volume. It is empty for the snapshot of a deleted volume that has left the trash.
 	UUID string `json:"uuid,omitempty"`
-	// Data is "present" or "earlier", or else the reason why the volume is in the trash.
+	// Data is "present", or why the volume has left the claim, or "earlier" if that is unknown.
 	Data string `json:"data"`
 	// Command destroys nothing.
 	Command string `json:"command"`
@@ -30,11 +30,11 @@ type Point struct {
 // history collects the points of one claim.
 type history struct {
 	// name is what the user has typed. live is nil if the claim has no volume.
-	name string
-	live *api.Volume
-	// trashed has the claim's volumes in the trash by dataset, and former the UUIDs of those that have backups.
-	trashed map[string]report.TrashEntry
-	former  map[string]bool
+	name    string
+	live    *api.Volume
+	trashed []report.TrashEntry
+	// reasons has the UUID of each of the claim's volumes. The reason for its end is empty if that is unknown.
+	reasons map[string]record.TrashReason
 	points  []Point
 }
 
@@ -42,36 +42,44 @@ func (h *history) includes(id, uuid, dataset string, o volume.Owner) bool {
 	if h.live == nil {
 		return record.RefersTo(h.name, id, uuid, dataset, o)
 	}
-	return id == h.live.ID || h.former[uuid] || o.Claim != "" && o.HasClaimOf(h.live.Owner)
+	_, isKnown := h.reasons[uuid]
+	return id == h.live.ID || isKnown || o.Claim != "" && o.HasClaimOf(h.live.Owner)
 }
 
 func (h *history) add(t time.Time, place, uuid string, words ...string) {
-	p := Point{Time: t, Place: place, UUID: uuid, Data: "earlier", Command: shell.Quote(append([]string{"tarn"}, words...))}
-	for _, e := range h.trashed {
-		if e.UUID == uuid {
-			p.Data = cmp.Or(string(e.Reason), p.Data)
-		}
-	}
+	p := Point{Time: t, Place: place, UUID: uuid, Data: cmp.Or(string(h.reasons[uuid]), "earlier"), Command: shell.Quote(append([]string{"tarn"}, words...))}
 	if h.live != nil && uuid == h.live.UUID {
 		p.Data = "present"
 	}
 	h.points = append(h.points, p)
 }
 
-// historyOf returns the points in the order of time. The backups must be those of the claim.
-func historyOf(name string, live *api.Volume, trash []report.TrashEntry, snapshots []report.SnapshotEntry, backups []backup.Row) []Point {
-	h := history{name: name, live: live, trashed: map[string]report.TrashEntry{}, former: map[string]bool{}, points: []Point{}}
+// newHistory takes the trash of all claims, and the backups of this one.
+func newHistory(name string, live *api.Volume, trash []report.TrashEntry, backups []backup.Row) *history {
+	h := &history{name: name, live: live, reasons: map[string]record.TrashReason{}, points: []Point{}}
 	for _, b := range backups {
-		h.former[b.UUID] = true
+		if h.reasons[b.UUID] = ""; b.Discarded {
+			h.reasons[b.UUID] = record.WasDiscarded
+		}
+	}
+	for _, b := range backups {
+		for _, r := range b.Retired {
+			h.reasons[r.UUID] = record.WasReplaced
+		}
 	}
 	for _, e := range trash {
 		if h.includes(e.ID, e.UUID, e.Dataset, e.Owner) {
-			h.trashed[e.Dataset] = e
+			h.trashed, h.reasons[e.UUID] = append(h.trashed, e), e.Reason
 		}
 	}
+	return h
+}
+
+// list returns the points in the order of time.
+func (h *history) list(snapshots []report.SnapshotEntry, backups []backup.Row) []Point {
 	h.addSnapshots(snapshots)
 	h.addBackups(backups)
-	for _, e := range trash {
+	for _, e := range h.trashed {
 		h.addTrashed(e)
 	}
 	slices.SortStableFunc(h.points, func(a, b Point) int { return a.Time.Compare(b.Time) })
@@ -81,11 +89,12 @@ func historyOf(name string, live *api.Volume, trash []report.TrashEntry, snapsho
 func (h *history) addSnapshots(list []report.SnapshotEntry) {
 	for _, s := range list {
 		dataset, _, _ := zfs.CutSnapshot(s.Dataset)
-		switch e, isTrashed := h.trashed[dataset]; {
+		trashed := slices.IndexFunc(h.trashed, func(e report.TrashEntry) bool { return e.ID == s.Volume && e.Dataset == dataset })
+		switch {
 		case !s.IsRestorable() || s.Given == record.TrashLabel:
-		case isTrashed:
-			h.add(s.Created, "snapshot", e.UUID, "clone", e.UUID, s.Label())
-		case h.live != nil && dataset == h.live.Dataset:
+		case trashed >= 0:
+			h.add(s.Created, "snapshot", h.trashed[trashed].UUID, "clone", h.trashed[trashed].UUID, s.Label())
+		case h.live != nil && s.Volume == h.live.ID && !s.VolumeDeleted:
 			h.add(s.Created, "snapshot", h.live.UUID, "clone", s.Volume, s.Label())
 		case h.includes(s.Volume, "", dataset, s.Owner):
 			h.add(s.Created, "snapshot", "", "clone", s.Volume, s.Name)
@@ -107,8 +116,7 @@ func (h *history) addBackups(list []backup.Row) {
 }
 
 func (h *history) addTrashed(e report.TrashEntry) {
-	switch _, isOwn := h.trashed[e.Dataset]; {
-	case !isOwn:
+	switch {
 	case h.live == nil:
 		h.add(e.Deleted, "trash", e.UUID, "trash", "restore", e.UUID)
 	case e.ID == h.live.ID:

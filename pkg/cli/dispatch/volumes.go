@@ -59,12 +59,14 @@ func (f *Fleet) applyRollback(ctx context.Context, r rollback.Request) (rollback
 }
 
 // clone makes a volume from a scheduled snapshot, on the host of its source.
-func (f *Fleet) clone(ctx context.Context, r provision.CloneRequest) (_ provision.Cloned, err error) {
-	var id string
-	if r.Volume, id, err = f.findAnyVolume(ctx, r.Volume); err != nil {
-		return provision.Cloned{}, err
-	}
-	return callFor(ctx, f, id, api.Clone, r)
+func (f *Fleet) clone(ctx context.Context, r provision.CloneRequest) (cloned provision.Cloned, _ error) {
+	err := f.withState(ctx, r.Volume, r.Snapshot, func(passed, id string) (err error) {
+		part := r
+		part.Volume = passed
+		cloned, err = callFor(ctx, f, id, api.Clone, part)
+		return err
+	})
+	return cloned, err
 }
 
 // protect is like provision.Provisioner.Protect. It changes nothing unless each reachable host accepts the request.

@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -78,9 +79,29 @@ func (r Rule) AtLeast(other Rule) Rule {
 
 // Reach returns an upper bound of the time that the rule covers if each period has an item. It is 0 without a period.
 func (r Rule) Reach() (longest time.Duration) {
-	const forEver = 200 * 366 * day // a time.Duration overflows after 292 years
 	for _, p := range r.periods() {
-		longest = max(longest, min(time.Duration(p.count), forEver/p.longest)*p.longest)
+		longest = max(longest, p.reach())
 	}
 	return longest
+}
+
+// IsFilledSince reports whether the items after a time fill all periods of the rule's longest kind.
+func (r Rule) IsFilledSince(since time.Time, times []time.Time) bool {
+	periods := r.periods()
+	if len(periods) == 0 {
+		return false
+	}
+	p := slices.MaxFunc(periods, func(a, b period) int { return cmp.Compare(a.reach(), b.reach()) })
+	filled := map[int64]bool{}
+	for _, t := range times {
+		if t.After(since) {
+			filled[p.key(t.UTC())] = true
+		}
+	}
+	return len(filled) >= p.count
+}
+
+func (p period) reach() time.Duration {
+	const forEver = 200 * 366 * day // a time.Duration overflows after 292 years
+	return min(time.Duration(p.count), forEver/p.longest) * p.longest
 }

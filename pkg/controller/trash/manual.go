@@ -138,10 +138,11 @@ func (b *Bin) existingSavepoints(ctx context.Context, d zfs.Dataset, isTaken map
 func checkLabel(dataset string, points record.Savepoints, label string) error {
 	labeled := slices.DeleteFunc(slices.Clone(points.Kept), func(kept record.Savepoint) bool { return kept.Label == "" })
 	switch {
-	case label != record.TrashLabel && slices.ContainsFunc(labeled, func(kept record.Savepoint) bool { return kept.Label == label }):
+	case label == record.TrashLabel: // a volume has at most two, and the property has room for them
+	case slices.ContainsFunc(labeled, func(kept record.Savepoint) bool { return kept.Label == label }):
 		return fault.New(fault.Exists, "%s already has a snapshot of that name, which lacks any later writes: pass another --name", dataset)
 	case len(labeled) >= record.MaxLabeled || len(points.Kept) >= record.MaxSavepoints:
-		return fault.New(fault.Exhausted, "%s has %d such snapshots, which is the limit: wait until one expires", dataset, len(labeled))
+		return fault.New(fault.Exhausted, "%s has %d such snapshots, which is the limit: wait until one expires, or destroy one that you no longer need", dataset, len(labeled))
 	}
 	return nil
 }
@@ -182,6 +183,25 @@ func (b *Bin) SnapshotTrashed(ctx context.Context, of *record.Volume) (name stri
 		return err
 	})
 	return name, pool.WrapError(err, "take a snapshot of volume %s in the trash", of.ID)
+}
+
+// dropTrashSnapshots precedes a volume's return, after which the name of those snapshots would mean other data.
+func (b *Bin) dropTrashSnapshots(ctx context.Context, r *record.Volume) error {
+	points := record.ReadSavepoints(r.Dataset)
+	left := points
+	for _, point := range points.Kept {
+		if point.Label != record.TrashLabel {
+			continue
+		}
+		if err := b.cfg.ZFS.DestroyDeferred(ctx, r.Dataset.Name+"@"+point.Name()); err != nil && !errors.Is(err, zfs.ErrNotExist) {
+			return err
+		}
+		left = left.Without(point.Name())
+	}
+	if len(left.Kept) == len(points.Kept) {
+		return nil
+	}
+	return b.storeSavepoints(ctx, r.Dataset.Name, left)
 }
 
 // HoldForCopy is like Hold for a volume that a clone is about to read, and takes the locks itself.

@@ -145,6 +145,9 @@ func (b *Bin) RestoreLocked(ctx context.Context, p *pool.Pool, r *record.Volume)
 	if err := endReads(ctx, p, r); err != nil {
 		return result, err
 	}
+	if err := b.dropTrashSnapshots(ctx, r); err != nil {
+		return result, pool.WrapError(err, "restore volume %s", r.ID)
+	}
 	if r.IsEncrypted() {
 		release, err := b.keys.Lock(ctx, r.KeyLockID())
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/identity"
 )
@@ -55,7 +56,7 @@ func (s *Service) recordOnce(ctx context.Context, t *targetState) error {
 		var unread error
 		for _, p := range s.activePools() {
 			live, err := p.ProtectedNow(ctx)
-			volumes, unread = slices.Concat(volumes, live, guarded(p)), errors.Join(unread, err)
+			volumes, unread = slices.Concat(volumes, live, withRecordableChoice(p)), errors.Join(unread, err)
 		}
 		err := errors.Join(t.recorder.Step(ctx, volumes), unread)
 		if err != nil {
@@ -68,5 +69,12 @@ func (s *Service) recordOnce(ctx context.Context, t *targetState) error {
 			t.set(&t.recordErr, nil, s.cfg.Log)
 		}
 		return err
+	})
+}
+
+// withRecordableChoice returns the volumes in the trash that a claim can get back, and the discarded ones.
+func withRecordableChoice(p *pool.Pool) []*record.Volume {
+	return slices.DeleteFunc(slices.Clone(p.Index.ListTombstones()), func(v *record.Volume) bool {
+		return v.Trash == nil || !v.IsGuarded() && v.Trash.Reason != record.WasDiscarded
 	})
 }

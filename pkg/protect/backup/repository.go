@@ -44,7 +44,7 @@ func (r *Result) addAll(t *targetState, v catalog.View, series, some catalog.Ser
 	origin, current := v.InstallationOf(series), v.Current(series).Newest().Volume
 	for _, e := range some {
 		row := r.add(t, e)
-		row.Origin, row.ReadBack = origin, v.ReadBack(e)
+		row.Origin, row.ReadBack, row.Discarded = origin, v.ReadBack(e), !v.DiscardedAt(e.UUID).IsZero()
 		if current != series.Newest().Volume {
 			row.CurrentVolume = current
 		}

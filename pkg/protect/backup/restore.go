@@ -133,13 +133,9 @@ func (s *Service) Restore(ctx context.Context, req RestoreRequest, progress Prog
 
 func (t *targetState) checkRestorable(v catalog.View, s catalog.Selection) error {
 	for _, part := range s.Parts() {
-		if len(v.Restorable(part)) > 0 {
-			continue
+		if len(v.Restorable(part)) == 0 {
+			return t.checkFound(v, part)
 		}
-		if discarded := v.Select(part); len(discarded) > 0 {
-			return fault.New(fault.NotFound, "%s only has the backups of a discarded copy: to restore that copy, name its UUID %s", part, discarded[0][0].UUID)
-		}
-		return t.checkFound(v, part)
 	}
 	return nil
 }

@@ -27,6 +27,8 @@ type Row struct {
 	CurrentVolume string `json:"currentVolume,omitempty"`
 	// ReadBack is the time since which verifications have downloaded all of the backup's data, or zero. A run and a restore omit it.
 	ReadBack time.Time `json:"readBack,omitzero"`
+	// Discarded is true if a user has discarded the volume. A run and a restore omit it.
+	Discarded bool `json:"discarded,omitempty"`
 	// Unchanged is true if a run did not have to read the volume.
 	Unchanged bool `json:"unchanged,omitempty"`
 	// Restored is the volume that a restore has made.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/retention"
 )
 
 // This file lets the backups of replaced and discarded volumes expire. It measures time by later backups, so nothing
@@ -69,16 +70,33 @@ func (c *Catalog) expiredAfterReplacement(former, present Series) []Entry {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Entry) int { return cmp.Compare(a.Serial, b.Serial) })
-	keepsLast := !hasPassed(newest.Policy.BackupRule().Reach(), replacedAt, present.Sound().Newest().Time)
+	keepsLast := !present.showsPassing(newest.Policy.BackupRule().Reach(), former.notBefore(replacedAt))
 	return slices.DeleteFunc(all.Expired(), func(e Entry) bool {
 		isLast := e.ID() == former.Newest().ID() || e.ID() == former.Sound().Newest().ID()
 		return e.UUID != former[0].UUID || isLast && keepsLast
 	})
 }
 
-// hasPassed is never true for the reach of a schedule without periods.
-func hasPassed(reach time.Duration, since, now time.Time) bool {
-	return reach > 0 && now.Sub(since) >= reach
+// notBefore corrects the time of a volume's end, which a clock that was behind can have put before its backups.
+func (s Series) notBefore(end time.Time) time.Time {
+	for _, e := range s {
+		if e.Time.After(end) {
+			end = e.Time
+		}
+	}
+	return end
+}
+
+// showsPassing reports whether a volume's backups prove that a span has passed since a time. Its last two must be that
+// late, and its own schedule must have filled up since, so that a jump of the clock proves nothing. A zero span never passes.
+func (s Series) showsPassing(span time.Duration, since time.Time) bool {
+	var times []time.Time
+	for _, e := range s.Sound() {
+		times = append(times, e.Time)
+	}
+	n := len(times)
+	isLate := span > 0 && n >= 2 && times[n-1].Sub(since) >= span && times[n-2].Sub(since) >= span
+	return isLate && s.Newest().Policy.BackupRule().IsFilledSince(since, times)
 }
 
 // DiscardedAt returns the time at which a user has discarded a volume, or zero if it has been used since.
@@ -89,15 +107,14 @@ func (c *Catalog) DiscardedAt(uuid string) time.Time {
 	return time.Time{}
 }
 
-// hasDiscardEnded takes the time from the last two backups of one other volume, so that a single wrong time ends nothing.
+// hasDiscardEnded takes the time from the backups of any other volume of the installation.
 func (c *Catalog) hasDiscardEnded(s Series) bool {
 	at := c.DiscardedAt(s[0].UUID)
 	if at.IsZero() || len(c.series[s[0].UUID].byInstallation()) != 1 {
 		return false
 	}
-	isOver := func(e Entry) bool { return hasPassed(s.Newest().Policy.BackupRule().Reach(), at, e.Time) }
 	for uuid, other := range c.series {
-		if n := len(other); n >= 2 && c.origins[uuid] == c.origins[s[0].UUID] && isOver(other[n-1]) && isOver(other[n-2]) {
+		if c.origins[uuid] == c.origins[s[0].UUID] && other.showsPassing(s.Newest().Policy.BackupRule().Reach(), s.notBefore(at)) {
 			return true
 		}
 	}
@@ -128,4 +145,33 @@ func (c *Catalog) Discard(uuid string, choice record.Choice) (Chosen, bool) {
 	}
 	r.Time, r.Choice = choice.Discarded, choice
 	return r, r.UUID != ""
+}
+
+// LostWith returns the backups that a volume's next backup would make expire under a new rule, but not under its present
+// one. list must have the backups of that volume, and of those that it has replaced. The result is oldest first.
+func LostWith(list []Entry, uuid string, rule retention.Rule, now time.Time) []Entry {
+	expiredWith := func(change func(*Backup)) (expired []Entry) {
+		contents, backups := Contents{Data: map[string][]string{}}, []Backup{}
+		for _, e := range list {
+			if backups = append(backups, e.Backup); !e.Damaged {
+				contents.Data[e.Data] = e.Tags()
+			}
+		}
+		contents.Receipts = map[string]Receipt{"": {Backups: backups}}
+		next := New(contents).series[uuid].Newest().Backup
+		next.Time, next.Serial = now, NextSerial(next.Serial, now)
+		change(&next)
+		contents.Receipts["next"] = Receipt{Backups: []Backup{next}}
+		c := New(contents)
+		for _, other := range append(c.Ended([]string{uuid}), uuid) {
+			expired = append(expired, c.Expired(c.series[other])...)
+		}
+		return expired
+	}
+	anyway := expiredWith(func(*Backup) {})
+	lost := slices.DeleteFunc(expiredWith(func(b *Backup) { b.Policy.Backups = rule }), func(e Entry) bool {
+		return slices.ContainsFunc(anyway, func(other Entry) bool { return other.ID() == e.ID() })
+	})
+	slices.SortStableFunc(lost, func(a, b Entry) int { return a.Time.Compare(b.Time) })
+	return lost
 }

@@ -75,23 +75,27 @@ func TestTheBackupsOfReplacedAndDiscardedVolumesEnd(t *testing.T) {
 	}{
 		"one series":                  {old().backUp("b4", replacing("a", 3)), "a1"},
 		"the last backup stays":       {old().backUp("b4 b5 b6", replacing("a", 3)), "a1 a2"},
-		"and then ends":               {old().backUp("b4 b5 b7", replacing("a", 3)), "a1 a2 a3"},
+		"and then ends":               {old().backUp("b4 b5 b7 b8", replacing("a", 3)), "a1 a2 a3"},
 		"counted from the exchange":   {old().backUp("b20 b21 b22", replacing("a", 20)), "a1 a2"},
 		"the last sound backup stays": {damaged, "a1"},
 		"one time in the future":      {old().backUp("b9000", replacing("a", 3)), "a1"},
-		"replaced twice":              {old().backUp("b4", replacing("a", 3)).backUp("c5 c6 c7", replacing("b", 4), replacing("a", 3)), "a1 a2 a3"},
-		"replaced before 0.7.0":       {old().backUp("b4 b5 b7"), ""},
+		"a late time in the future":   {old().backUp("b4 b5 b6 b9000", replacing("a", 3)), "a1 a2"},
+		"two times in the future":     {old().backUp("b9000 b9001", replacing("a", 3)), "a1 a2"},
+		"replaced twice":              {old().backUp("b4", replacing("a", 3)).backUp("c6 c7 c8", replacing("b", 4), replacing("a", 3)), "a1 a2 a3"},
+		"replaced before 0.7.0":       {old().backUp("b4 b5 b7 b8"), ""},
 		"back, with a backup":         {old().backUp("a8").backUp("b6 b7 b9", replacing("a", 3)), "a1"},
-		"back, without a backup":      {old().backUp("b4 b5 b7", replacing("a", 3)).record("a", record.Choice{Number: 2}), ""},
-		"another claim":               {old().backUp("b4 b5 b7", replacing("a", 3), func(b *Backup) { b.Owner.Claim = "moved" }), ""},
-		"another installation":        {newDiary().backUp("a1 a2 a3", named("x")).backUp("b4 b5 b7", replacing("a", 3), named("y")), ""},
-		"lent to a new volume":        {old().backUp("b4 b5 b7", replacing("a", 3)).lend("a3"), "a1 a2"},
+		"back, without a backup":      {old().backUp("b4 b5 b7 b8", replacing("a", 3)).record("a", record.Choice{Number: 2}), ""},
+		"another claim":               {old().backUp("b4 b5 b7 b8", replacing("a", 3), func(b *Backup) { b.Owner.Claim = "moved" }), ""},
+		"another installation":        {newDiary().backUp("a1 a2 a3", named("x")).backUp("b4 b5 b7 b8", replacing("a", 3), named("y")), ""},
+		"lent to a new volume":        {old().backUp("b4 b5 b7 b8", replacing("a", 3)).lend("a3"), "a1 a2"},
 		"just discarded":              {discarded().backUp("b4 b5 b6"), ""},
-		"discarded long ago":          {discarded().backUp("b6 b7"), "a1 a2 a3"},
-		"discarded, and a wrong time": {discarded().backUp("b4 b9000"), ""},
-		"discarded elsewhere":         {discarded().backUp("b6 b7", func(b *Backup) { b.Parent = "other" }), ""},
-		"discarded, and wanted again": {discarded().record("a", record.Choice{Number: 3}).backUp("b6 b7"), ""},
-		"discarded, and used again":   {discarded().backUp("a4 b6 b7"), "a1"},
+		"discarded long ago":          {discarded().backUp("b5 b6 b7"), "a1 a2 a3"},
+		"discarded, and a wrong time": {discarded().backUp("b9000 b9001"), ""},
+		"discarded in the past":       {old().record("a", record.Choice{Number: 2, Discarded: onDay(-7000)}).backUp("b3 b4 b5"), ""},
+		"replaced in the past":        {newDiary().backUp("a3 a-7000").backUp("b4 b5 b6", replacing("a", -7000)), "a3"},
+		"discarded elsewhere":         {discarded().backUp("b5 b6 b7", func(b *Backup) { b.Parent = "other" }), ""},
+		"discarded, and wanted again": {discarded().record("a", record.Choice{Number: 3}).backUp("b5 b6 b7"), ""},
+		"discarded, and used again":   {discarded().backUp("a4 b5 b6 b7"), "a1"},
 	} {
 		catalog := New(c.Contents)
 		if got := namesOf(catalog.Expired(catalog.series["a"])); got != c.expired {
@@ -123,6 +127,27 @@ func TestAWrongClockSelectsNoLaterData(t *testing.T) {
 	} {
 		if got := New(newDiary().backUp(c.backups, sinceDay1).Contents).Of("a").Until(c.at).Newest().Data; got != c.want {
 			t.Errorf("%s at %v: got %q, want %q", c.backups, c.at, got, c.want)
+		}
+	}
+}
+
+func TestADoubtfulTimeIsNotPassedOverSilently(t *testing.T) {
+	c := New(newDiary().backUp("a1 a30 a3 a4").Contents)
+	for at, want := range map[time.Time]string{onDay(4).Add(time.Hour): "clock has jumped", onDay(4): "a4", onDay(2): "a1"} {
+		s, err := c.View(Reader{}).Choose(Selection{}, c.All(), at)
+		if got := fmt.Sprint(s.Newest().Data, err); !strings.Contains(got, want) {
+			t.Errorf("at %v: got %s, want %s", at, got, want)
+		}
+	}
+}
+
+func TestAShorterRuleLosesTheLastBackupOfReplacedData(t *testing.T) {
+	yearly := func(b *Backup) { b.Policy.Backups.Yearly = 1 }
+	c := New(newDiary().backUp("a3").backUp("b7 b8 b9", replacing("a", 3), yearly).Contents)
+	list := slices.Concat(c.All()...)
+	for rule, want := range map[retention.Rule]string{{Daily: 3}: "a3", {Daily: 2}: "a3 b8", {Daily: 30}: ""} {
+		if got := namesOf(LostWith(list, "b", rule, onDay(10))); got != want {
+			t.Errorf("%v loses %q, want %q", rule, got, want)
 		}
 	}
 }

@@ -88,10 +88,10 @@ func (v View) Select(sel Selection) []Series {
 	return slices.DeleteFunc(all, func(s Series) bool { return !v.isSelected(former, s) })
 }
 
-// Restorable is like Select, but only its UUID selects a discarded volume. A UUID also selects the backup from which that
+// Restorable is like Select, but only a name selects a discarded volume. A UUID also selects the backup from which that
 // volume was made, if it has none of its own.
 func (v View) Restorable(sel Selection) []Series {
-	list := slices.DeleteFunc(v.Select(sel), func(s Series) bool { return !v.DiscardedAt(s[0].UUID).IsZero() && !sel.namesUUID(s) })
+	list := slices.DeleteFunc(v.Select(sel), func(s Series) bool { return len(sel.Names) == 0 && !v.DiscardedAt(s[0].UUID).IsZero() })
 	for _, name := range sel.Names {
 		r := v.LastChoice(input.Word(name), time.Time{})
 		borrowed := v.Borrowed(r)
@@ -139,6 +139,12 @@ func (v View) Choose(sel Selection, rivals []Series, at time.Time) (Series, erro
 	if len(last) == 1 {
 		s = v.seriesOf(last[0].UUID, rivals, at)
 	}
+	if err := checkClock(rivals, s.Newest().Time, at); err != nil {
+		return nil, err
+	}
+	if discarded := d.LostTo(lineage.Discarded); len(last) == 0 && len(discarded) > 0 {
+		return nil, fault.New(fault.NotFound, "%s only has the backups of a discarded copy: to restore that copy, name its UUID %s", label, discarded[0].UUID)
+	}
 	if len(s.Undamaged()) == 0 && v.Data[s.Newest().Data] != nil {
 		return nil, fault.New(fault.NotFound, "%s has no sound backup for that time: to get what is left of a damaged one, run `tarn backup restore %s --salvage`", label, s[0].UUID)
 	}
@@ -151,6 +157,20 @@ func (v View) Choose(sel Selection, rivals []Series, at time.Time) (Series, erro
 		return nil, v.InstallationError([]Series{s})
 	}
 	return s, nil
+}
+
+// checkClock refuses to pass over a backup whose time fits better than the chosen one, but which Series.Until doubts.
+func checkClock(rivals []Series, chosen, at time.Time) error {
+	for _, s := range rivals {
+		credible := s.Until(at).Newest().Time
+		for _, e := range slices.Backward(s) {
+			if e.Time.After(chosen) && e.Time.After(credible) && e.Time.Before(at) {
+				return fault.New(fault.Precondition, "the host's clock has jumped, so the backup of %s from %s may have later data: pass --at with the exact time of a backup from `tarn backup list`",
+					e.Label(), lineage.Stamp(e.Time))
+			}
+		}
+	}
+	return nil
 }
 
 // candidatesAt describes the selected volumes of a claim as they were at a time.

@@ -115,8 +115,7 @@ func needsRecord(c *catalog.Catalog, v *record.Volume) bool {
 
 // addsTo reports whether a choice has facts that an earlier one of the same volume lacks.
 func addsTo(choice, earlier record.Choice) bool {
-	isWantedAgain := choice.Discarded.IsZero() && !earlier.Discarded.IsZero()
-	if isWantedAgain || len(choice.Obeyed) > len(earlier.Obeyed) {
+	if choice.Discarded.IsZero() != earlier.Discarded.IsZero() || len(choice.Obeyed) > len(earlier.Obeyed) {
 		return true
 	}
 	for uuid, number := range choice.Replaces {

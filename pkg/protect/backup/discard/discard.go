@@ -51,7 +51,7 @@ func (s Service) Discard(ctx context.Context, req Request) (r Result, _ error) {
 func (s Service) endBackups(ctx context.Context, req Request, choice record.Choice) error {
 	scope, uuid := req.Scope, req.Copy.UUID
 	backups, failures := s.listBackups(ctx, scope, uuid)
-	if len(backups) > 0 && scope.IsConfined {
+	if len(backups) > 0 && scope.IsConfined && !req.Copy.IsKept() {
 		return errors.New("only a router that holds the CA may remove backups")
 	}
 	mayHaveWrites := req.Copy.IsKept() || slices.ContainsFunc(backups, func(b backup.Row) bool { return !b.Use.IsUnused })

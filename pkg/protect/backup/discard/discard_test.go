@@ -232,8 +232,8 @@ func TestNoClaimGetsADiscardedCopyUnasked(t *testing.T) {
 		if all := h.must(restore()); len(all) != 1 || all[0].UUID == uuid {
 			t.Errorf("%s: a restore of all claims gets %+v", text, all)
 		}
-		_, err := restore("shop/trial")
-		rig.WantKind(t, err, fault.NotFound, uuid)
+		err := failureOf(restore("shop/trial"))
+		rig.WantKind(t, err, fault.Unavailable, "name its UUID "+uuid)
 		h.must(restore(uuid))
 		cluster.Annotation = uuid
 		_, err = cluster.Try(claim("pvc-3"))

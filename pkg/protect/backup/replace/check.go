@@ -7,16 +7,18 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/controller/room"
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
+	"github.com/tarn-csi/tarn/pkg/protect/lineage"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // This file has the checks that only the first plan needs.
 
-// warnOfOtherTools finds the snapshots of tools such as syncoid. Those go to the trash, so the tool's next copy lacks its base.
-func (s Service) warnOfOtherTools(ctx context.Context, jobs []*job) error {
+// warnOfSnapshots names the snapshots whose owners do not expect them to go to the trash.
+func (s Service) warnOfSnapshots(ctx context.Context, jobs []*job) error {
 	byDataset, isListed := map[string][]string{}, map[string]bool{}
 	for _, j := range jobs {
 		if !j.IsPending() {
@@ -32,6 +34,12 @@ func (s Service) warnOfOtherTools(ctx context.Context, jobs []*job) error {
 				if dataset, _, _ := zfs.CutSnapshot(e.Dataset); e.Kind == report.KindForeign {
 					byDataset[dataset] = append(byDataset[dataset], e.Name)
 				}
+			}
+		}
+		for _, point := range record.ReadSavepoints(j.live.Dataset).Kept {
+			if point.Label != "" {
+				j.Warnings = append(j.Warnings, fmt.Sprintf("the snapshot %s ends when the present data leaves the trash, even if that is before %s: "+
+					"to keep its data, run `tarn clone %[3]s %[1]s`", point.Label, lineage.Stamp(point.Until), j.Volume))
 			}
 		}
 		if names := byDataset[j.live.Dataset.Name]; len(names) > 0 {

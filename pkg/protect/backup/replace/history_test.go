@@ -68,7 +68,7 @@ func TestTheFormerDataExpiresWithTheClaimsSchedule(t *testing.T) {
 	h.mustRun(replacing(id))
 	h.use(id)
 	h.now = time.Now()
-	for day, wantsFormer := range []bool{true, true, false} {
+	for day, wantsFormer := range []bool{true, true, true, false} {
 		h.backUp()
 		r, err := h.service.Backups.List(t.Context(), backup.Scope{}, silent)
 		has := map[string]bool{}

@@ -153,7 +153,7 @@ type job struct {
 func (s Service) Plan(ctx context.Context, req Request, checksSpace bool, progress backup.Progress) ([]Item, error) {
 	jobs, err := s.plan(ctx, req, nil, progress)
 	if err == nil && checksSpace {
-		err = cmp.Or(s.warnOfOtherTools(ctx, jobs), s.checkSpace(ctx, req, jobs))
+		err = cmp.Or(s.warnOfSnapshots(ctx, jobs), s.checkSpace(ctx, req, jobs))
 	}
 	return itemsOf(jobs), err
 }

@@ -73,9 +73,8 @@ func (f *findings) read(line string) {
 			f.packs[strings.Clone(m[1])] = true
 		}
 	case !corruptionPattern.MatchString(line):
-	case unloadedInCheckPattern.MatchString(line): // before version 0.20, no command of restic removes this file
-		shortID := unloadedInCheckPattern.FindStringSubmatch(line)[1]
-		f.first = cmp.Or(f.first, fmt.Sprintf("a snapshot's file is corrupt: delete snapshots/%s* from the repository", shortID))
+	case unloadedInCheckPattern.MatchString(line):
+		f.first = cmp.Or(f.first, corruptFile(unloadedInCheckPattern.FindStringSubmatch(line)[1]))
 	case strings.HasPrefix(line, "error: ") || strings.HasPrefix(line, "  "):
 		f.first = cmp.Or(f.first, strings.TrimPrefix(line, "error: "))
 	}
@@ -146,17 +145,26 @@ func (r *Repository) incompleteSnapshots(ctx context.Context) (ids []string, err
 	if err != nil {
 		return nil, err
 	}
-	// Since version 0.20, restic stops at a corrupt snapshot, so it gets the IDs of the others.
-	plan, sound := repairPlan{changed: map[string]bool{}}, soundIDs(all)
-	for batch := range slices.Chunk(sound, maxArguments) {
-		args := append([]string{"repair", "snapshots", "--dry-run"}, batch...)
-		out, err := r.locked(ctx, command{args: args, skipsCache: true, onStdout: plan.read})
-		if err != nil {
-			return nil, err
-		}
-		if out.failedRequest != "" { // restic treats a directory that it cannot download as lost
-			return nil, out.explain(errors.New("cannot examine all snapshots"), out.failedRequest, checkTarget)
+	if i := slices.IndexFunc(all, func(s Snapshot) bool { return s.IsCorrupt }); i >= 0 {
+		return nil, errors.New(corruptFile(all[i].ID))
+	}
+	plan := repairPlan{changed: map[string]bool{}}
+	out, err := r.locked(ctx, command{args: []string{"repair", "snapshots", "--dry-run"}, skipsCache: true, onStdout: plan.read})
+	if err != nil {
+		return nil, err
+	}
+	if out.failedRequest != "" { // restic treats a directory that it cannot download as lost
+		return nil, out.explain(errors.New("cannot examine all snapshots"), out.failedRequest, checkTarget)
+	}
+	for _, s := range all {
+		if plan.changed[s.ID[:8]] {
+			ids = append(ids, s.ID)
 		}
 	}
-	return slices.DeleteFunc(sound, func(id string) bool { return !plan.changed[id[:8]] }), nil
+	return ids, nil
+}
+
+// corruptFile asks for a step by hand, because no command of restic before version 0.20 removes such a file.
+func corruptFile(id string) string {
+	return fmt.Sprintf("a snapshot's file is corrupt: delete snapshots/%.8s* from the repository", id)
 }

@@ -120,7 +120,7 @@ func TestCorruptSnapshotsBlockNoOtherWork(t *testing.T) {
 	}
 	ok(t, os.RemoveAll(f.config.CacheDir))
 	kept := f.put(data)
-	equal(t, len(must(f.Repair(ctx, Damage{}))), 0)
+	fails(t, errOf(f.Repair(ctx, Damage{})), "delete snapshots/")
 	fails(t, f.Forget(ctx, []string{bad[0], strings.Repeat("0", 64), old}), "cannot remove snapshot "+bad[0][:8])
 	left := must(f.Snapshots(ctx, ""))
 	equal(t, soundIDs(left), []string{kept})

@@ -1,9 +1,12 @@
 package backup
 
 import (
+	"context"
 	"testing"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/controller/reclaim"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
@@ -18,4 +21,15 @@ func TestBackupsFollowAClaimThatHasMoved(t *testing.T) {
 		wantEqual(t, "the backups of the new name", h.saved("store/a"), "a1 a1")
 		wantEqual(t, "the backups of the old name", h.saved("shop/a"), "")
 	}
+}
+
+// The daemon can stop between the copy's move to the trash and the record in the repository.
+func TestTheScheduleRecordsADiscardFromTheTrash(t *testing.T) {
+	h := newHost(t)
+	v := h.create("a", nfs)
+	h.step(time.Minute)
+	rig.Must(t, h.Reclaimer().Remove(t.Context(), v.ID, reclaim.Removal{IsKept: true, Check: func(context.Context, *record.Volume) error { return nil }}))
+	h.restart()
+	h.step(time.Minute)
+	wantEqual(t, "the discard", h.list().ok().Backups[0].Discarded, true)
 }
