@@ -71,7 +71,7 @@ func (r *Recorder) needsListing(v *record.Volume) bool {
 	choice, last := v.Choice(), r.done[v.UUID]
 	var before record.Choice
 	isKnown := json.Unmarshal([]byte(last.choice), &before) == nil
-	isFirstVolume := len(choice.Replaces) == 0 && v.Assignment().From == ""
+	isFirstVolume := len(choice.Replaces) == 0 && v.Assignment().From == "" && choice.Discarded.IsZero() && before.Discarded.IsZero()
 	isOnlyRenumbered := isKnown && last.id == v.ID.String() && before.Number > 0 && !addsTo(choice, before)
 	return choice.Number > 0 && !isFirstVolume && !isOnlyRenumbered
 }
