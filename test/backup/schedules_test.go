@@ -76,7 +76,7 @@ func TestScheduleAtTheHeadroom(t *testing.T) {
 	check(t, writeAt(thick.path()+"/large", 0, random(8*mib)), writeAt(deleted.path()+"/large", 0, random(8*mib)))
 	deleted.remove()
 	ballast := h.leaveFree(17 * mib)
-	h.tarn("protect --namespace shop --snapshots yearly=5")
+	h.tarn("protect --namespace shop --snapshots yearly=5 --yes")
 	thin.awaitScheduled(1)
 	h.awaitLog(`cannot follow the snapshot schedule.*free up space.*` + thick.id)
 	thick.wantScheduled(0)

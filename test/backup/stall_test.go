@@ -34,7 +34,7 @@ func TestSlowUploadDelaysNoOtherVolume(t *testing.T) {
 	h.backup("run shop/early", 1)
 	early.wantBackup(content)
 	h.create("scheduled", "nfs", 8*mib, "csi.storage.k8s.io/pvc/namespace=wiki").changeLittle()
-	h.tarn("protect wiki/scheduled --backups daily=1") // lists the volumes for the schedule
+	h.tarn("protect wiki/scheduled --backups daily=1 --yes") // lists the volumes for the schedule
 	patiently.Until(t, "the scheduled backup", func() bool { return len(h.rows("list wiki/scheduled")) > 0 })
 	check(t, run.finish())
 	large.wantBackup(h.content(large.path()))

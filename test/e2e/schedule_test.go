@@ -51,8 +51,8 @@ func TestScheduledSnapshots(t *testing.T) {
 	}
 	clone := newTestVolume(t, kinds[0], "scheduled-clone", handle[1], nil)
 
-	wantPrinted(t, "yearly=2", "protect", share.id, "--snapshots", "Yearly: 2")
-	wantPrinted(t, `"snapshots": "yearly=1"`, "protect", idle.id, "--snapshots", "yearly=1", "-o", "json")
+	wantPrinted(t, "yearly=2", "protect", share.id, "--snapshots", "Yearly: 2", "--yes")
+	wantPrinted(t, `"snapshots": "yearly=1"`, "protect", idle.id, "--snapshots", "yearly=1", "--yes", "-o", "json")
 	want := regexp.MustCompile("^" + of("2001") + " on " + of("2004") + ` off foreign off tarn-auto\S+ off, ` + of("2002") + " off$")
 	poll.Retry(t, "a pass", func() error {
 		if got := snapshots(share) + ", " + snapshots(idle); !want.MatchString(got) {
