@@ -31,7 +31,11 @@ func TestReadingReplacedData(t *testing.T) {
 	h.sh("zfs", "snapshot", files.dataset()+"@syncoid", disk.dataset()+"@syncoid")
 	write("last")
 	h.tarn("backup restore --namespace shop --replace --yes")
-	h.wantText(h.tarn("backup restore --namespace shop --replace --yes"), "already has that data")
+	trash := h.sh("zfs", "list", "-Hro", "name", h.pool.Parent()+"/.tombstones")
+	h.tarn("backup restore --namespace shop --replace --yes")
+	if again := h.sh("zfs", "list", "-Hro", "name", h.pool.Parent()+"/.tombstones"); again != trash {
+		t.Errorf("the repeated command has replaced the data again; the trash had:\n%s\nand has:\n%s", trash, again)
+	}
 	t.Log(h.tarn("describe shop/files"))
 	files.startPod()
 
@@ -49,7 +53,7 @@ func TestReadingReplacedData(t *testing.T) {
 		}
 	}
 
-	h.tarn("backup restore --namespace shop --undo --yes")
+	h.tarn("backup restore shop/files shop/disk --undo --yes")
 	h.wantState(files.startPod(), "last")
 	h.wantState(disk.startPod(), "last")
 	h.stopPods()
@@ -84,7 +88,7 @@ func TestAdoptAnEncryptedCloneBelowALimit(t *testing.T) {
 	h.sh("zfs", "create", "-o", "encryption=on", "-o", "keyformat=passphrase", "-o", "keylocation=file://"+key, "-o", "refquota=8M", old+"/root")
 	h.sh("zfs", "snapshot", old+"/root@base")
 	h.sh("zfs", "clone", "-o", "refquota=8M", old+"/root@base", old+"/clone")
-	h.tarn("adopt " + old + "/clone")
+	h.tarn("adopt --protocol nfs " + old + "/clone")
 	if list := h.sh("zfs", "list", "-H", "-o", "name", "-t", "all", "-r", zpool); strings.Contains(list, "@.move") || strings.Contains(list, old+"/clone") {
 		t.Errorf("the datasets are:\n%s", list)
 	}
