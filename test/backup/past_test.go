@@ -88,6 +88,7 @@ func TestAdoptAnEncryptedCloneBelowALimit(t *testing.T) {
 	h.sh("zfs", "create", "-o", "encryption=on", "-o", "keyformat=passphrase", "-o", "keylocation=file://"+key, "-o", "refquota=8M", old+"/root")
 	h.sh("zfs", "snapshot", old+"/root@base")
 	h.sh("zfs", "clone", "-o", "refquota=8M", old+"/root@base", old+"/clone")
+	h.sh("zfs", "unmount", old+"/clone")
 	h.tarn("adopt --protocol nfs " + old + "/clone")
 	if list := h.sh("zfs", "list", "-H", "-o", "name", "-t", "all", "-r", zpool); strings.Contains(list, "@.move") || strings.Contains(list, old+"/clone") {
 		t.Errorf("the datasets are:\n%s", list)

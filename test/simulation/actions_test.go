@@ -90,6 +90,7 @@ var actions = []*action{
 	{text: "replaces the data of CLAIM, and goes back", needs: both(isBound, hasBackup), run: func(s *site, c *claim) { s.replace(c, true) }},
 	{text: "replaces the data of CLAIM, and reads the old volume", needs: both(isBound, hasBackup), run: (*site).replaceAndLook},
 	{text: "replaces the data of CLAIM, and backs up only the old volume", needs: both(isBound, hasBackup), run: (*site).replaceWithoutBackups},
+	{text: "replaces a claim that fills half of its pool, and follows the advice", needs: isOnline, run: atSite((*site).replaceLargeClaim)},
 	{text: "forgets its backups", needs: isOnline, run: atSite((*site).forget)},
 	{text: "switches its backup target", run: func(s *site, _ *claim) { s.target = targets[1-slices.Index(targets, s.target)] }},
 	{text: "names its installation", needs: isUnnamed, run: atSite((*site).nameInstallation)},

@@ -38,7 +38,7 @@ func silent(admin.Progress) {}
 
 func (s *site) request(c *claim) provision.CreateRequest {
 	name := "pvc-" + s.cluster.claims[c.name].uid
-	req := rig.Sized(rig.OwnedBy(c.name, "shop", name), claimBytes, 0)
+	req := rig.Sized(rig.OwnedBy(c.name, "shop", name), claimBytes+c.extraBytes, 0)
 	req.Name = name
 	maps.Copy(req.Parameters, map[string]string{
 		"rebind": fmt.Sprint(!s.lacksRebind), "keepDeleted": "7d", "snapshots": "daily=2", "backup": s.target, "backups": fmt.Sprint("last=", keptBackups, ",daily=", keptDays),

@@ -11,6 +11,8 @@ import (
 // claim is the truth about a claim's name at one site. It outlives the claim, and reads none of Tarn's records.
 type claim struct {
 	name string
+	// extraBytes is what the claim requests beyond the usual size.
+	extraBytes int64
 	// uuid is the volume that the claim has used last, data is its last data, and cluster the cluster of that use.
 	uuid, data, cluster string
 	id                  volume.ID

@@ -80,7 +80,7 @@ func (j *job) copyError(cause error) error {
 	err := fmt.Errorf("cannot restore %s beside its present data: %w", j.Label(), cause)
 	if fault.Kind(cause) == fault.Exhausted {
 		err = fmt.Errorf("%w\ntwo ways need no room for a second volume, but both destroy what was written to %s since, and no backup may have that: "+
-			"`tarn rollback` to a snapshot, or deleting the claim and restoring its backup", err, j.Label())
+			"`tarn rollback` to a snapshot, or deleting the claim, removing its volume %s from the trash, and restoring its backup", err, j.Label(), j.live.UUID)
 	}
 	if len(j.Warnings) > 0 {
 		err = errors.Join(err, errors.New(strings.Join(j.Warnings, "\n")))
