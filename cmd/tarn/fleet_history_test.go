@@ -67,8 +67,12 @@ func TestTheLastStateInTheTrashIsThatOfTheLastStay(t *testing.T) {
 func TestEmptyingTheTrashNamesTheLoss(t *testing.T) {
 	s, a, _ := hostsWithBackups(t, true, "data")
 	rig.Must(t, a.Delete(t.Context(), a.create("cache", "cache", "keepDeleted", "7d")))
+	replaced := a.uuid("one")
 	s.prints("backup restore shop/web --replace --yes")
 	s.fails("trash empty", "shop/web .* from before its replacement, .* after its last backup", "shop/cache .* no backup", "use --yes")
+	s.prints("backup run shop/web")
+	s.prints("backup forget " + replaced + " --yes")
+	s.fails("trash empty", "from before its replacement for good, .* no backup", "!last backup", "!cannot list")
 }
 
 func TestASnapshotOfANamespace(t *testing.T) {
@@ -81,7 +85,7 @@ func TestASnapshotOfANamespace(t *testing.T) {
 	s.prints("snapshots shop/log", "taken +manual", `manual\.\S+ +manual`)
 	for flags, refusal := range map[string]string{
 		"": "nothing is selected", "shop/web --name a@b": "name is", "shop/web --name tarn-trash": "name is", "shop/web --name=": "name is",
-		"shop/web --keep soon": "--keep is", "shop/web --keep 0": "positive", "shop/nothing": "does not exist",
+		"shop/web --keep soon": "--keep is", "shop/web --keep 30": "--keep is", "shop/web --keep 0s": "positive", "shop/nothing": "does not exist",
 	} {
 		s.fails(strings.TrimSpace("snapshots create "+flags), refusal)
 	}
@@ -103,6 +107,8 @@ func TestProtectAsksBeforeAScheduleDestroysAnything(t *testing.T) {
 	s.fails("protect shop/web --backups yearly=1", "destroys 2 of its 2 backups")
 	s.prints("protect shop/web --backup none")
 	s.fails("protect shop/web --backup offsite --backups yearly=1", "destroys 2 of its 2 backups")
+	s.prints("protect shop/web --backup none --backups yearly=1")
+	s.fails("protect shop/web --backup offsite", "destroys 2 of its 2 backups")
 }
 
 func TestStatusShowsAWaitingReplacement(t *testing.T) {

@@ -41,7 +41,8 @@ func lossesOfProtect(c *cobra.Command, hosts *client.Hosts, req provision.Protec
 	shorter = slices.DeleteFunc(changes, func(s scheduleChange) bool {
 		// A target that the volume has used earlier can have backups of any schedule.
 		mayShorten := s.before.Backup != s.after.Backup || isShorter(s.before.BackupRule(), s.after.BackupRule())
-		return req.Parameters[class.ParamBackups] == "" || s.after.Backup == "" || !mayShorten
+		startsSchedule := req.Parameters[class.ParamBackups] != "" || s.before.Backup == "" && !s.after.Backups.IsZero()
+		return !startsSchedule || s.after.Backup == "" || !mayShorten
 	})
 	if len(shorter) == 0 {
 		return losses, nil
@@ -56,7 +57,7 @@ func isShorter(before, after retention.Rule) bool {
 
 func scheduleChanges(c *cobra.Command, hosts *client.Hosts, req provision.ProtectRequest) (list []scheduleChange, _ error) {
 	change := class.PolicyChangeOf(req.Parameters)
-	if change[class.ParamSnapshots]+change[class.ParamBackups] == "" {
+	if change[class.ParamSnapshots]+change[class.ParamBackup]+change[class.ParamBackups] == "" {
 		return nil, nil
 	}
 	var present []report.Protection
@@ -111,9 +112,8 @@ func lostBackups(c *cobra.Command, hosts *client.Hosts, changes []scheduleChange
 		var entries []catalog.Entry
 		var newest backup.Row
 		for _, b := range result.Backups {
-			hasID := cmp.Or(b.CurrentVolume, b.Volume) == s.Volume
-			if b.Target == s.after.Backup && (hasID || b.Owner.HasClaimOf(s.Owner)) {
-				if entries = append(entries, b.Entry); hasID && b.Serial > newest.Serial {
+			if b.Target == s.after.Backup && (b.UUID == s.UUID || b.Owner.HasClaimOf(s.Owner)) {
+				if entries = append(entries, b.Entry); b.UUID == s.UUID && b.Serial > newest.Serial {
 					newest = b
 				}
 			}

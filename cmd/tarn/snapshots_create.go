@@ -31,7 +31,8 @@ func snapshotsCreateCommand() *cobra.Command {
 		}
 		if c.Flags().Changed("keep") {
 			var isValid bool
-			if req.Keep, isValid = input.Duration(*keep); !isValid {
+			lacksUnit := strings.Trim(*keep, " .0123456789") == "" // it would mean seconds
+			if req.Keep, isValid = input.Duration(*keep); !isValid || lacksUnit {
 				return fmt.Errorf("--keep is %q; it must be a time such as 12h or 30d", *keep)
 			}
 		}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -129,9 +128,7 @@ func emptyTrash(c *cobra.Command, hosts *client.Hosts, list []report.TrashEntry,
 	if err := printTrash(c.OutOrStdout(), list); err != nil {
 		return err
 	}
-	for _, e := range list {
-		printWarnings(c, lossOf(e))
-	}
+	printWarnings(c, lossesOfTrash(c.Context(), hosts, list)...)
 	if !confirmed {
 		if err := confirm(c.Context(), len(list)); err != nil {
 			return err
@@ -149,18 +146,6 @@ func emptyTrash(c *cobra.Command, hosts *client.Hosts, list []report.TrashEntry,
 		c.PrintErrln("removed", e.ID)
 	}
 	return failures
-}
-
-// lossOf names the data that goes with an entry, and that no backup can have.
-func lossOf(e report.TrashEntry) string {
-	data := "the data of " + nameOfVolume(e.Owner, e.ID)
-	if e.Reason == record.WasReplaced {
-		data += " from before its replacement"
-	}
-	if e.LastBackup.IsZero() {
-		return fmt.Sprintf("this destroys %s for good, and Tarn knows of no backup of it", data)
-	}
-	return fmt.Sprintf("this destroys %s, with all that was written after its last backup of %s", data, printTime(e.LastBackup))
 }
 
 // printTrash writes the table of `tarn trash list`.

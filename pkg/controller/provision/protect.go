@@ -70,8 +70,8 @@ func (pr *Provisioner) Protect(ctx context.Context, req ProtectRequest, done fun
 }
 
 func protectionOf(r *record.Volume, p class.Policy) report.Protection {
-	row := report.Protection{Owner: record.ReadOwner(r.Dataset), Volume: r.ID.String(), Snapshots: p.Snapshots.String(), Backup: p.Backup, Rebind: p.Rebind, LocalAccess: p.LocalAccess, Warning: p.Warning(r.Params)}
-	if p.Backup != "" {
+	row := report.Protection{Owner: record.ReadOwner(r.Dataset), Volume: r.ID.String(), UUID: r.UUID, Snapshots: p.Snapshots.String(), Backup: p.Backup, Rebind: p.Rebind, LocalAccess: p.LocalAccess, Warning: p.Warning(r.Params)}
+	if p.Backup != "" || !p.Backups.IsZero() {
 		row.Backups = p.BackupRule().String()
 	}
 	return row

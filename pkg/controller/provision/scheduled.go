@@ -53,7 +53,11 @@ func (pr *Provisioner) CloneScheduled(ctx context.Context, req CloneRequest) (Cl
 	if err != nil {
 		return Cloned{}, err
 	}
-	create, err := req.createRequest(from)
+	claim, err := pr.claimOf(ctx, source)
+	if err != nil {
+		return Cloned{}, err
+	}
+	create, err := req.createRequest(from, claim)
 	if err != nil {
 		return Cloned{}, err
 	}
@@ -71,6 +75,18 @@ func (pr *Provisioner) CloneScheduled(ctx context.Context, req CloneRequest) (Cl
 		return Cloned{}, fault.New(fault.Precondition, "cannot describe volume %s: %s", id, why)
 	}
 	return Cloned{v, missing == nil}, nil
+}
+
+// claimOf returns the claim to whose history a volume belongs. That claim can have moved since it has replaced the volume.
+func (pr *Provisioner) claimOf(ctx context.Context, r *record.Volume) (volume.Owner, error) {
+	if r.Trash == nil || r.Trash.Reason != record.WasReplaced {
+		return record.ReadOwner(r.Dataset), nil
+	}
+	present, err := pr.findVolume(ctx, r.ID.String())
+	if err == nil && present.HasReplaced() {
+		r = present
+	}
+	return record.ReadOwner(r.Dataset), fault.IgnoreNotFound(err)
 }
 
 // lastingName returns the short name of the requested snapshot if that name alone determines the clone. source can be nil.
@@ -103,14 +119,14 @@ func needsCopy(source *record.Volume, s report.SnapshotEntry) bool {
 	return (s.Name == record.ImportSnapshot || s.Kind == report.KindForeign) && !hasAdminKey
 }
 
-func (req CloneRequest) createRequest(from past.State) (CreateRequest, error) {
+func (req CloneRequest) createRequest(from past.State, claim volume.Owner) (CreateRequest, error) {
 	source, key := from.Volume, keyOf(from)
 	req.Full = req.Full || needsCopy(source, from.Snapshot)
 	like, why := source.Recoverable()
 	if why != "" {
 		return CreateRequest{}, fault.New(fault.Precondition, "cannot clone volume %s: %s", source.ID, why)
 	}
-	owner, err := req.owner(like.Owner)
+	owner, err := req.owner(claim)
 	if err != nil {
 		return CreateRequest{}, err
 	}

@@ -54,6 +54,9 @@ func (r *Volume) Substitute() Substitute {
 	return s
 }
 
+// HasReplaced reports whether an exchange has given the volume its ID.
+func (r *Volume) HasReplaced() bool { return r.Substitute().ID == r.ID.Component }
+
 // Setting returns the property that stores s.
 func (s Substitute) Setting() (zfs.Setting, error) { return jsonSetting(volume.PropSubstitute, s) }
 

@@ -6,6 +6,7 @@ import "github.com/tarn-csi/tarn/pkg/volume"
 type Protection struct {
 	Owner       volume.Owner `json:"owner"`
 	Volume      string       `json:"volume"`
+	UUID        string       `json:"uuid"`
 	Snapshots   string       `json:"snapshots"`
 	Backup      string       `json:"backup"`
 	Backups     string       `json:"backups"`

@@ -121,12 +121,16 @@ func CheckRestorable(p *pool.Pool, r *record.Volume) error {
 	return nil
 }
 
-// takenError does not advise a deletion if an exchange can bring the volume back.
+// takenError does not advise a deletion if an exchange can bring the volume back, and no exchange that would change another claim.
 func takenError(r *record.Volume, successor zfs.Dataset) error {
-	if next, isVolume := record.Read(r.ID, successor); isVolume && next.Substitute().ID == r.ID.Component {
-		return fault.New(fault.Exists, "cannot restore volume %s, because it was replaced: run `tarn backup restore %[1]s --undo --from %s`", r.ID, r.UUID)
+	if next, isVolume := record.Read(r.ID, successor); !isVolume || !next.HasReplaced() {
+		return fault.New(fault.Exists, "cannot restore volume %s: a newer volume or dataset has its name: see `tarn describe %[1]s`", r.ID)
 	}
-	return fault.New(fault.Exists, "cannot restore volume %s: a newer volume or dataset has its name: see `tarn describe %[1]s`", r.ID)
+	if before, now := record.ReadOwner(r.Dataset), record.ReadOwner(successor); before.String() != now.String() {
+		return fault.New(fault.Exists, "cannot restore volume %s, because it was replaced, and its claim has moved to %s: `tarn clone %s %s` copies its data; "+
+			"for an empty volume, annotate a new claim %s with %s=%s", r.ID, now, r.UUID, record.TrashLabel, before, volume.RebindAnnotation, volume.RebindEmpty)
+	}
+	return fault.New(fault.Exists, "cannot restore volume %s, because it was replaced: run `tarn backup restore %[1]s --undo --from %s`", r.ID, r.UUID)
 }
 
 // RestoreLocked gives the tombstone r its original name. After an interruption, the volume is either

@@ -81,19 +81,23 @@ func (c *Catalog) ChoicesOf(o volume.Owner, at time.Time) (list []Chosen) {
 	return list
 }
 
-// Current returns a volume's backups with the ID that the volume had last, because a rebind changes it.
+// Current returns a volume's backups with the ID and the claim that the volume had last, because a rebind changes the
+// first and a move the second.
 func (c *Catalog) Current(s Series) Series {
 	if len(s) == 0 {
 		return s
 	}
 	r := c.LastChoice(s[0].UUID, time.Time{})
 	newest := c.series[s[0].UUID].Newest()
-	if isCurrent := r.Number > 0 && r.After >= newest.Serial && r.Owner.HasClaimOf(s.Newest().Owner); !isCurrent {
-		return s
-	}
+	last := s.Newest()
+	isCurrent := r.Number > 0 && r.After >= newest.Serial && r.Owner.HasClaimOf(last.Owner)
 	s = slices.Clone(s)
-	for i := range s {
-		s[i].Volume, s[i].Name, s[i].Owner = r.Volume, r.Name, r.Owner
+	for i, e := range s {
+		if isCurrent {
+			s[i].Volume, s[i].Name, s[i].Owner = r.Volume, r.Name, r.Owner
+		} else if e.Owner.String() != last.Owner.String() {
+			s[i].Volume, s[i].Name, s[i].Owner = last.Volume, last.Name, last.Owner
+		}
 	}
 	return s
 }

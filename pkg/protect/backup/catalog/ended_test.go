@@ -151,3 +151,21 @@ func TestAShorterRuleLosesTheLastBackupOfReplacedData(t *testing.T) {
 		}
 	}
 }
+
+func TestAWrongClockDuringAReplacementSelectsNoLaterData(t *testing.T) {
+	copied := func(b *Backup) { b.Use.CopyOf, b.Predecessors = onDay(1), []string{"a"} }
+	c := New(newDiary().backUp("a1").backUp("b-7000 b4", copied).Contents)
+	if s, err := c.View(Reader{}).Choose(Selection{}, c.All(), onDay(2)); err != nil || s.Newest().Data != "a1" {
+		t.Errorf("got %q: %v", s.Newest().Data, err)
+	}
+}
+
+func TestAHistoryLacksWhatAnotherClaimHasWrittenToItsFormerVolume(t *testing.T) {
+	moved := func(b *Backup) { b.Owner.Namespace = "store" }
+	for later, want := range map[string]string{"": "a1 b4", "a5": "b4"} {
+		c := New(newDiary().backUp("a1").backUp("b4", replacing("a", 3), moved).backUp(later).Contents)
+		if got := namesOf(slices.Concat(c.View(Reader{}).Select(Selection{Names: []string{"store/data"}, WithFormer: true})...)); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -81,7 +81,10 @@ func (v View) Select(sel Selection) []Series {
 	for _, s := range all {
 		if sel.WithFormer && len(sel.Names) > 0 && v.isSelected(sel, s) {
 			for _, r := range s.Newest().Retired {
-				former.Names = append(slices.Clip(former.Names), r.UUID)
+				last := v.series[r.UUID].Newest()
+				if servesOtherClaim := last.Time.After(r.At) && !last.Owner.HasClaimOf(s.Newest().Owner); !servesOtherClaim {
+					former.Names = append(slices.Clip(former.Names), r.UUID)
+				}
 			}
 		}
 	}

@@ -25,8 +25,9 @@ func (s Series) Sound() Series {
 
 // Until omits the backups after a time. The zero time omits none.
 //
-// A backup whose time is before that of an earlier backup, or before the volume got its target, can be from a clock that
-// was behind. It counts only if t is exactly its time, or if a later backup counts. A time in the future refutes no other.
+// A backup can be from a clock that was behind if its time is before that of an earlier backup, of the backup from which
+// the volume was made, or of the choice of its target. It counts only if t is exactly its time, or if a
+// later backup counts. A time in the future refutes no other.
 func (s Series) Until(t time.Time) Series {
 	if t.IsZero() {
 		return slices.Clone(s)
@@ -40,6 +41,7 @@ func (s Series) Until(t time.Time) Series {
 	}
 	for i, e := range s {
 		reach(e.Since)
+		reach(e.Use.CopyOf)
 		if isCredible := !e.Time.Before(reached); isCredible && e.Time.Before(t) || e.Time.Equal(t) {
 			count = i + 1
 		}

@@ -1,0 +1,60 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/tarn-csi/tarn/pkg/cli/client"
+	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/daemon/api"
+	"github.com/tarn-csi/tarn/pkg/protect/backup"
+)
+
+// backupCheckTimeout lets a user free a full pool while its repository hangs.
+const backupCheckTimeout = 15 * time.Second
+
+// lossesOfTrash names the data that goes with each entry, and that no backup has. It reads the repositories, because
+// the backups of an entry can expire before it does.
+func lossesOfTrash(ctx context.Context, hosts *client.Hosts, list []report.TrashEntry) (losses []string) {
+	last, failures := lastBackups(ctx, hosts, list)
+	for _, e := range list {
+		data := "the data of " + nameOfVolume(e.Owner, e.ID)
+		if e.Reason == record.WasReplaced {
+			data += " from before its replacement"
+		}
+		if at, exists := last[e.UUID]; exists {
+			losses = append(losses, fmt.Sprintf("this destroys %s, with all that was written after its last backup of %s", data, printTime(at)))
+		} else {
+			losses = append(losses, fmt.Sprintf("this destroys %s for good, and Tarn knows of no backup of it", data))
+		}
+	}
+	return append(losses, prefixed("cannot list all backups: ", failures)...)
+}
+
+// lastBackups returns the time of the last sound backup of each entry that has had one, by its UUID.
+func lastBackups(ctx context.Context, hosts *client.Hosts, list []report.TrashEntry) (last map[string]time.Time, failures []string) {
+	var scope backup.Scope
+	for _, e := range list {
+		if !e.LastBackup.IsZero() {
+			scope.Names = append(scope.Names, e.UUID)
+		}
+	}
+	if len(scope.Names) == 0 {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, backupCheckTimeout)
+	defer cancel()
+	result, err := client.Call(ctx, hosts, api.ListBackups, scope, nil)
+	if err != nil {
+		result.Failures = append(result.Failures, err.Error())
+	}
+	last = map[string]time.Time{}
+	for _, b := range result.Backups {
+		if !b.Damaged && b.IsComplete() && b.Time.After(last[b.UUID]) {
+			last[b.UUID] = b.Time
+		}
+	}
+	return last, result.Failures
+}
