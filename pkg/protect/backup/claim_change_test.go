@@ -23,6 +23,19 @@ func TestBackupsFollowAClaimThatHasMoved(t *testing.T) {
 	}
 }
 
+func TestAMovedClaimWithAnUnreadableFileKeepsToItsSchedule(t *testing.T) {
+	h := newHost(t)
+	v := h.create("a", nfs, "backups", "daily=1")
+	h.step(0)
+	h.repo.Unreadable = lacking("/deep")
+	h.write("a", "a2")
+	rig.Must(t, h.Provisioner().RecordClaim(t.Context(), report.Binding{VolumeID: v.ID, UUID: h.volume("a").UUID, Namespace: "store", Claim: "a", PersistentVolume: "a"}))
+	for range 4 {
+		h.step(time.Hour)
+	}
+	h.wantCalls("read", 2)
+}
+
 // The daemon can stop between the copy's move to the trash and the record in the repository.
 func TestTheScheduleRecordsADiscardFromTheTrash(t *testing.T) {
 	h := newHost(t)

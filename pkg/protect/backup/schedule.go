@@ -75,8 +75,8 @@ func (s *schedule) step(ctx context.Context) {
 			}
 			isUsed, protected[v.UUID] = true, true
 			rule := v.Policy.BackupRule()
-			isNewPeriod := rule.IsDue(v.LastBackup(), now) && rule.IsDue(s.incomplete[v.UUID], now)
-			if (isNewPeriod || v.HasMovedSinceBackup()) && uploading[v.UUID] == nil {
+			needsBackup := rule.IsDue(v.LastBackup(), now) || v.HasMovedSinceBackup()
+			if needsBackup && rule.IsDue(s.incomplete[v.UUID], now) && uploading[v.UUID] == nil {
 				if due[v.UUID] = true; !s.tried[v.UUID] || rule.IsDue(s.lastStart, now) {
 					pause = min(pause, firstPause)
 				}
@@ -133,7 +133,8 @@ func (s *schedule) runDue(ctx context.Context, pools []*pool.Pool) {
 			s.incomplete[v.UUID] = e.Time
 		}
 		// The newest backup decides to which claim all of a volume's backups belong.
-		return series.Newest().Damaged || v.HasMovedSinceBackup() || v.Policy.BackupRule().IsDue(series.Newest().Time, s.cfg.Now())
+		lacksNewClaim := v.HasMovedSinceBackup() && series.Newest().IsComplete()
+		return series.Newest().Damaged || lacksNewClaim || v.Policy.BackupRule().IsDue(series.Newest().Time, s.cfg.Now())
 	})
 	t.set(&t.backupErr, errors.Join(err, summarize(done.Outcomes)), s.cfg.Log)
 	for _, outcome := range done.Background {
