@@ -33,9 +33,11 @@ func TestStatusReportsRisks(t *testing.T) {
 	share := create(t, kinds[0], "share").temporary()
 	create(t, kinds[0], "unused").temporary()
 	share.publish()
-	if got := messagesOf(t, reason); got != "" {
-		t.Fatalf("a new pool has the problem %q", got)
-	}
+	awaitProblem(t, reason, secondDirectory+" has not answered with version 0.7.0")
+	t.Run("the second host answers once", func(t *testing.T) {
+		startSecondHost(t, secondDirectory, false)
+		awaitProblem(t, reason)
+	})
 	realhost.Sh(t, "zfs", "set", "sync=disabled", pool.Name)
 	if got := awaitProblem(t, reason, "sync=disabled", "of volume p/share:"); strings.Contains(got, "multihost") {
 		t.Errorf("got %q", got)
@@ -58,7 +60,7 @@ func TestStatusReportsRisks(t *testing.T) {
 	}
 	defer os.WriteFile(hostID, old, 0)
 	realhost.Sh(t, "udevadm", "trigger", "--settle", pool.Device())
-	startSecondHost(t, secondDirectory)
+	startSecondHost(t, secondDirectory, true)
 	awaitProblem(t, reason, "multihost is off", "of volumes p/share, p/unused:")
 	realhost.Sh(t, "zpool", "set", "multihost=on", pool.Name)
 	awaitProblem(t, reason)
@@ -69,14 +71,16 @@ func TestStatusReportsRisks(t *testing.T) {
 	}
 }
 
-// startSecondHost serves the directory of a host that has not imported the pool, and sees the same disks as the daemon.
-func startSecondHost(t *testing.T, address string) {
+// startSecondHost serves the directory of a host that has not imported the pool.
+func startSecondHost(t *testing.T, address string, seesTheDisks bool) {
 	t.Helper()
 	own := must[*certs.Source](t, "open the certificates")(certs.Open(host.Daemon.Dir+"/state/certs/"+certs.HostDir, quiet.Logger()))
 	t.Cleanup(func() { own.Close() })
 	answers := subscriber.Query(deadline(t), subscriber.Options{Servers: []string{realdaemon.Address + ":9806"}, TLS: own.Client})
 	second := server.New(quiet.Logger())
-	second.VisibleZpools = func() []string { return answers[0].VisibleZpools }
+	if seesTheDisks {
+		second.VisibleZpools = func() []string { return answers[0].VisibleZpools }
+	}
 	if err := errors.Join(answers[0].Err, second.Publish([]directory.Report{{Key: directory.Key{Pool: "p", Protocol: "nfs"}, State: directory.Exported, Host: "second"}})); err != nil {
 		t.Fatal(err)
 	}

@@ -41,6 +41,8 @@ func TestALossIsReportedOnceItIsConfirmed(t *testing.T) {
 		{what: "the second miss", after: Interval, answers: both, asked: 2, want: "{[shop/data (tank/v)] [shop/monday (tank/v@s)]}"},
 		{what: "a doubt ends nothing", after: Interval, deleted: "tank/v@s", asked: 1, want: "{[shop/data (tank/v)] []}"},
 		{what: "it is restored", after: Interval, answers: map[string]bool{"tank/v": false}, asked: 1, want: "{[] []}"},
+		{what: "the pool is not open at a full check", after: time.Hour, asked: 1, want: "{[] []}"},
+		{what: "that doubt does not wait for an hour", after: Interval, answers: both, asked: 1, want: "{[] []}"},
 	} {
 		now, answers, asked = now.Add(step.after), step.answers, 0
 		delete(expected, step.deleted)

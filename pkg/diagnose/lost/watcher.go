@@ -33,7 +33,7 @@ type Watcher struct {
 	Find func(ctx context.Context, pool string, ids []string) (map[string]bool, error)
 
 	nextFull time.Time
-	// misses counts how often in a row each ID was missing.
+	// misses counts how often in a row each ID was missing. It has a zero for an ID about which Find was in doubt.
 	misses map[string]int
 	last   atomic.Pointer[status.Lost]
 }
@@ -46,7 +46,7 @@ func (w *Watcher) Lost() status.Lost {
 	return status.Lost{}
 }
 
-// Check compares all objects if that is due, and otherwise those that were missing. The first call does nothing, because the
+// Check compares all objects if that is due, and otherwise those that were missing or in doubt. The first call does nothing, because the
 // pools are not open yet.
 func (w *Watcher) Check(ctx context.Context, now time.Time) error {
 	isFull := !now.Before(w.nextFull)
@@ -64,11 +64,9 @@ func (w *Watcher) Check(ctx context.Context, now time.Time) error {
 	}
 	byPool, misses := map[string][]string{}, map[string]int{}
 	for _, id := range slices.Sorted(maps.Keys(names)) {
-		if w.misses[id] > 0 {
-			misses[id] = w.misses[id]
-		}
-		if pool, isValid := poolOf(id); isValid && (isFull || misses[id] > 0) {
-			byPool[pool] = append(byPool[pool], id)
+		count, isOpen := w.misses[id]
+		if pool, isValid := poolOf(id); isValid && (isFull || isOpen) {
+			byPool[pool], misses[id] = append(byPool[pool], id), count
 		}
 	}
 	for _, pool := range slices.Sorted(maps.Keys(byPool)) {
