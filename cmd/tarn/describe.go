@@ -40,7 +40,7 @@ func describeCommand() *cobra.Command {
 			return err
 		}
 		d, err := fleet.Describe(c.Context(), strings.TrimSpace(args[0]))
-		if d.ID == "" && len(d.History) == 0 {
+		if d.ID == "" && len(d.History) == 0 && d.HistoryError == "" {
 			return err
 		}
 		return errors.Join(printAs(out, d, func(w io.Writer, d dispatch.Description) error { return printDescription(w, d, time.Now()) }), err)
@@ -65,7 +65,7 @@ func printDescription(w io.Writer, d dispatch.Description, now time.Time) error 
 	if len(d.History) > 0 {
 		parts = append(parts, historyRows(d.History))
 	}
-	if d.HistoryError != "" && d.Volume != nil {
+	if d.HistoryError != "" && (d.Volume != nil || d.ID == "") { // otherwise the command fails with that error
 		parts = append(parts, [][]string{{"Warning:", "the history may be incomplete: " + d.HistoryError}, nil})
 	}
 	if d.ID != "" {

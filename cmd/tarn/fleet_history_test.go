@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -69,8 +70,9 @@ func TestEmptyingTheTrashNamesTheLoss(t *testing.T) {
 	rig.Must(t, a.Delete(t.Context(), a.create("cache", "cache", "keepDeleted", "7d")))
 	replaced := a.uuid("one")
 	s.prints("backup restore shop/web --replace --yes")
-	s.fails("trash empty", "shop/web .* from before its replacement, .* after its last backup", "shop/cache .* no backup", "use --yes")
+	s.fails("trash empty", "shop/web .* from before its replacement, .* after its last backup", "shop/cache .* manual snapshots, .* no backup", "use --yes")
 	s.prints("backup run shop/web")
+	s.fails("backup forget "+replaced, "can be the only copy")
 	s.prints("backup forget " + replaced + " --yes")
 	s.fails("trash empty", "from before its replacement for good, .* no backup", "!last backup", "!cannot list")
 }
@@ -85,7 +87,7 @@ func TestASnapshotOfANamespace(t *testing.T) {
 	s.prints("snapshots shop/log", "taken +manual", `manual\.\S+ +manual`)
 	for flags, refusal := range map[string]string{
 		"": "nothing is selected", "shop/web --name a@b": "name is", "shop/web --name tarn-trash": "name is", "shop/web --name=": "name is",
-		"shop/web --keep soon": "--keep is", "shop/web --keep 30": "--keep is", "shop/web --keep 0s": "positive", "shop/nothing": "does not exist",
+		"shop/web --keep soon": "--keep is", "shop/web --keep 30": "--keep is", "shop/web --keep 6m": "an hour or more", "shop/nothing": "does not exist",
 	} {
 		s.fails(strings.TrimSpace("snapshots create "+flags), refusal)
 	}
@@ -109,6 +111,31 @@ func TestProtectAsksBeforeAScheduleDestroysAnything(t *testing.T) {
 	s.fails("protect shop/web --backup offsite --backups yearly=1", "destroys 2 of its 2 backups")
 	s.prints("protect shop/web --backup none --backups yearly=1")
 	s.fails("protect shop/web --backup offsite", "destroys 2 of its 2 backups")
+}
+
+func TestProtectAsksJustAfterAReplacement(t *testing.T) {
+	s, _, _ := hostsWithBackups(t, true, "data")
+	s.prints("backup restore shop/web --replace --yes")
+	s.fails("protect shop/web --backups yearly=1", "may destroy some of its 1 earlier backups")
+}
+
+func TestTheHistoryOfADeletedClaimNamesWhatItLacks(t *testing.T) {
+	s, a, _ := hostsWithBackups(t, true, "data")
+	rig.Must(t, a.Delete(t.Context(), "a/one"))
+	a.repository.Outage = errors.New("the bucket is gone")
+	s.fails("describe shop/web", "may be incomplete: .*the bucket is gone")
+}
+
+func TestAHistoryTellsSnapshotsOfOneNameApart(t *testing.T) {
+	s, a, _ := twoRoutedHosts(t, true)
+	id := a.create("one", "web")
+	s.prints("snapshots create shop/web --name before")
+	_, err := a.CreateSnapshot(t.Context(), "snapshot-1", id, map[string]string{"csi.storage.k8s.io/volumesnapshot/name": "before"})
+	rig.Must(t, err)
+	commands := commandsIn(s.prints("describe shop/web"))
+	if len(commands) != 2 || s.prints(commands[0]) == s.prints(commands[1]) {
+		t.Errorf("the history has %q", commands)
+	}
 }
 
 func TestStatusShowsAWaitingReplacement(t *testing.T) {

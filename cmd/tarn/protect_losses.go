@@ -104,35 +104,43 @@ func lostSnapshots(c *cobra.Command, hosts *client.Hosts, changes []scheduleChan
 }
 
 func lostBackups(c *cobra.Command, hosts *client.Hosts, changes []scheduleChange) (losses []string) {
-	result, err := client.Call(c.Context(), hosts, api.ListBackups, backup.Scope{}, nil)
-	if err != nil {
-		result.Failures = append(result.Failures, err.Error())
-	}
+	all, failures := listBackupsBriefly(c.Context(), hosts, backup.Scope{})
 	for _, s := range changes {
-		var entries []catalog.Entry
-		var newest backup.Row
-		for _, b := range result.Backups {
-			if b.Target == s.after.Backup && (b.UUID == s.UUID || b.Owner.HasClaimOf(s.Owner)) {
-				if entries = append(entries, b.Entry); b.UUID == s.UUID && b.Serial > newest.Serial {
-					newest = b
-				}
-			}
-		}
-		if newest.UUID == "" {
-			continue
-		}
-		var lost []time.Time
-		for _, e := range catalog.LostWith(entries, newest.UUID, s.after.BackupRule(), time.Now()) {
-			if lost = append(lost, e.Time); e.UUID != newest.UUID && e.ID() == lastOf(entries, e.UUID) {
-				losses = append(losses, fmt.Sprintf("%s: the new schedule destroys the last backup of its replaced data, from %s", nameOfVolume(s.Owner, s.Volume), printTime(e.Time)))
-			}
-		}
-		losses = append(losses, s.describeLoss("backups", s.after.BackupRule(), lost, len(entries))...)
+		losses = append(losses, s.lostAmong(s.backupsAmong(all))...)
 	}
-	for _, failure := range result.Failures {
-		losses = append(losses, "the new schedule may destroy backups that cannot be listed: "+failure)
+	return append(losses, prefixed("the new schedule may destroy backups that cannot be listed: ", failures)...)
+}
+
+// backupsAmong returns all backups in the new target of each volume that has had the claim or its ID.
+func (s scheduleChange) backupsAmong(all []backup.Row) (entries []catalog.Entry) {
+	isOfClaim := map[string]bool{s.UUID: true}
+	for _, b := range all {
+		isOfClaim[b.UUID] = isOfClaim[b.UUID] || b.Volume == s.Volume || b.Owner.HasClaimOf(s.Owner)
 	}
-	return losses
+	for _, b := range all {
+		if b.Target == s.after.Backup && isOfClaim[b.UUID] {
+			entries = append(entries, b.Entry)
+		}
+	}
+	return entries
+}
+
+func (s scheduleChange) lostAmong(entries []catalog.Entry) (losses []string) {
+	name, rule := nameOfVolume(s.Owner, s.Volume), s.after.BackupRule()
+	if len(entries) == 0 {
+		return nil
+	}
+	// Only a volume's own backups tell which volumes it has replaced.
+	if !slices.ContainsFunc(entries, func(e catalog.Entry) bool { return e.UUID == s.UUID }) {
+		return []string{fmt.Sprintf("%s: the schedule %s may destroy some of its %d earlier backups for good", name, rule, len(entries))}
+	}
+	var lost []time.Time
+	for _, e := range catalog.LostWith(entries, s.UUID, rule, time.Now()) {
+		if lost = append(lost, e.Time); e.UUID != s.UUID && e.ID() == lastOf(entries, e.UUID) {
+			losses = append(losses, fmt.Sprintf("%s: the new schedule destroys the last backup of its replaced data, from %s", name, printTime(e.Time)))
+		}
+	}
+	return append(losses, s.describeLoss("backups", rule, lost, len(entries))...)
 }
 
 // lastOf returns the ID of a volume's last backup, which must exist.

@@ -31,9 +31,9 @@ func snapshotsCreateCommand() *cobra.Command {
 		}
 		if c.Flags().Changed("keep") {
 			var isValid bool
-			lacksUnit := strings.Trim(*keep, " .0123456789") == "" // it would mean seconds
-			if req.Keep, isValid = input.Duration(*keep); !isValid || lacksUnit {
-				return fmt.Errorf("--keep is %q; it must be a time such as 12h or 30d", *keep)
+			// A user who types 30 or 6m means days or months.
+			if req.Keep, isValid = input.Duration(*keep); !isValid || req.Keep < time.Hour {
+				return fmt.Errorf("--keep is %q; it must be an hour or more, such as 12h or 30d", *keep)
 			}
 		}
 		fleet, err := loadFleet(c, flags)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/cli/client"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -12,8 +13,19 @@ import (
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 )
 
-// backupCheckTimeout lets a user free a full pool while its repository hangs.
-const backupCheckTimeout = 15 * time.Second
+// listBackupsBriefly serves a warning, which must not block its command while a repository hangs.
+func listBackupsBriefly(ctx context.Context, hosts *client.Hosts, scope backup.Scope) (_ []backup.Row, failures []string) {
+	if hosts.LacksDaemon() {
+		return nil, []string{admin.ErrNotRunning.Error()}
+	}
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
+	result, err := client.Call(ctx, hosts, api.ListBackups, scope, nil)
+	if err != nil {
+		result.Failures = append(result.Failures, err.Error())
+	}
+	return result.Backups, result.Failures
+}
 
 // lossesOfTrash names the data that goes with each entry, and that no backup has. It reads the repositories, because
 // the backups of an entry can expire before it does.
@@ -25,9 +37,9 @@ func lossesOfTrash(ctx context.Context, hosts *client.Hosts, list []report.Trash
 			data += " from before its replacement"
 		}
 		if at, exists := last[e.UUID]; exists {
-			losses = append(losses, fmt.Sprintf("this destroys %s, with all that was written after its last backup of %s", data, printTime(at)))
+			losses = append(losses, fmt.Sprintf("this destroys %s, with its scheduled and manual snapshots, and all that was written after its last backup of %s", data, printTime(at)))
 		} else {
-			losses = append(losses, fmt.Sprintf("this destroys %s for good, and Tarn knows of no backup of it", data))
+			losses = append(losses, fmt.Sprintf("this destroys %s for good, with its scheduled and manual snapshots, and Tarn knows of no backup of it", data))
 		}
 	}
 	return append(losses, prefixed("cannot list all backups: ", failures)...)
@@ -44,17 +56,12 @@ func lastBackups(ctx context.Context, hosts *client.Hosts, list []report.TrashEn
 	if len(scope.Names) == 0 {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, backupCheckTimeout)
-	defer cancel()
-	result, err := client.Call(ctx, hosts, api.ListBackups, scope, nil)
-	if err != nil {
-		result.Failures = append(result.Failures, err.Error())
-	}
+	backups, failures := listBackupsBriefly(ctx, hosts, scope)
 	last = map[string]time.Time{}
-	for _, b := range result.Backups {
+	for _, b := range backups {
 		if !b.Damaged && b.IsComplete() && b.Time.After(last[b.UUID]) {
 			last[b.UUID] = b.Time
 		}
 	}
-	return last, result.Failures
+	return last, failures
 }

@@ -47,6 +47,9 @@ func Call[Request, Report, Result any](ctx context.Context, h *Hosts, m admin.Me
 	return m.Invoke(ctx, h.own, request, report)
 }
 
+// LacksDaemon reports whether an earlier call has found no daemon, and has run in this process.
+func (h *Hosts) LacksDaemon() bool { return h.own != nil }
+
 func callDaemon[Request, Report, Result any](ctx context.Context, c config.Config, m admin.Method[Request, Report, Result], request Request, report func(Report)) (result Result, err error) {
 	socket, err := api.Socket(c)
 	if err != nil {

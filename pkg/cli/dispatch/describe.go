@@ -32,7 +32,7 @@ type Description struct {
 	BackupsError string       `json:"backupsError,omitempty"`
 	// History has all that the claim can go back to, including the data of its earlier volumes.
 	History []Point `json:"history"`
-	// HistoryError names the pools that History lacks.
+	// HistoryError names the pools that History lacks, or else the repositories for a deleted claim.
 	HistoryError string `json:"historyError,omitempty"`
 }
 
@@ -58,6 +58,7 @@ func (f *Fleet) Describe(ctx context.Context, name string) (d Description, err e
 		if f.addHistory(ctx, &d, name); len(d.History) > 0 {
 			err = fault.New(fault.NotFound, "%s has no volume now, but it has earlier data", volume.Printable(name))
 		}
+		d.HistoryError = cmp.Or(d.HistoryError, d.BackupsError)
 		return d, err
 	default:
 		return d, err
@@ -96,7 +97,7 @@ func (f *Fleet) addHistory(ctx context.Context, d *Description, name string) {
 	if v := d.Volume; v != nil {
 		names = distinct([]string{v.UUID, cmp.Or(v.Owner.String(), v.UUID)}) // a rebind changes the ID
 	}
-	backups := f.listBackups(ctx, d, catalog.Selection{Names: names, IsConfined: d.Volume != nil, WithFormer: true})
+	backups := f.listBackups(ctx, d, catalog.Selection{Names: names, IsConfined: true, WithFormer: true})
 	limited, cancel := context.WithTimeout(ctx, answerTimeout) // a hung pool elsewhere must not hide the rest
 	defer cancel()
 	trash, trashErr := listPools(limited, f, api.ListPoolTrash, f.Pools...)

@@ -87,15 +87,23 @@ func (h *history) list(snapshots []report.SnapshotEntry, backups []backup.Row) [
 }
 
 func (h *history) addSnapshots(list []report.SnapshotEntry) {
+	uses := map[[2]string]int{}
 	for _, s := range list {
+		uses[[2]string{s.Volume, s.Label()}]++
+	}
+	for _, s := range list {
+		label := s.Label()
+		if uses[[2]string{s.Volume, label}] > 1 {
+			label = s.Name
+		}
 		dataset, _, _ := zfs.CutSnapshot(s.Dataset)
 		trashed := slices.IndexFunc(h.trashed, func(e report.TrashEntry) bool { return e.ID == s.Volume && e.Dataset == dataset })
 		switch {
 		case !s.IsRestorable() || s.Given == record.TrashLabel:
 		case trashed >= 0:
-			h.add(s.Created, "snapshot", h.trashed[trashed].UUID, "clone", h.trashed[trashed].UUID, s.Label())
+			h.add(s.Created, "snapshot", h.trashed[trashed].UUID, "clone", h.trashed[trashed].UUID, label)
 		case h.live != nil && s.Volume == h.live.ID && !s.VolumeDeleted:
-			h.add(s.Created, "snapshot", h.live.UUID, "clone", s.Volume, s.Label())
+			h.add(s.Created, "snapshot", h.live.UUID, "clone", s.Volume, label)
 		case h.includes(s.Volume, "", dataset, s.Owner):
 			h.add(s.Created, "snapshot", "", "clone", s.Volume, s.Name)
 		}

@@ -127,8 +127,8 @@ output, "{tarn} volumes --pv-yaml" prints it again.`,
 	"trash empty": {
 		summary: "Destroy deleted volumes before they expire",
 		about: `Destroy the given deleted volumes, or all of them, after asking for confirmation.
-Snapshots and clones of these volumes stay usable. The space of a "held" volume is
-freed only after its snapshots and clones are deleted.`,
+Their scheduled and manual snapshots go with them. VolumeSnapshots and clones stay
+usable, and the space of such a "held" volume is freed only after those are deleted.`,
 		warning:  `A destroyed volume can no longer be restored from the trash.`,
 		examples: `{tarn} trash empty shop/data`,
 		tarn:     variant{examples: `{tarn} trash empty --yes`},

@@ -107,5 +107,5 @@ func TestDescribeJoinsBothParts(t *testing.T) {
 	w.expect("describe data", 0, `not started on node c: bad\u001b[2J x`, "!\x1b", ": describe tank/pv-data")
 	w.expect("describe data -o yaml", 0, "phase: Bound", "sizeBytes: 1073741824000", "!\x1b")
 	w.add("persistentvolumeclaims/shop/new", "spec: {storageClassName: typo}, status: {phase: Pending}")
-	w.expect("describe new", 0, "typo does not exist", "!ran ")
+	w.expect("describe new", 0, "typo does not exist", ": describe shop/new")
 }

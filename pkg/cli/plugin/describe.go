@@ -50,7 +50,9 @@ func (c *call) describe(ctx context.Context) error {
 	if format != "" {
 		s.Out, c.passed, c.added = &storage, "", []string{"--json"}
 	}
-	if result == nil && (r.claim == nil || r.claim.Status.Phase == "Bound") {
+	if result == nil && r.claim != nil && r.claim.Status.Phase != "Bound" {
+		c.describeEarlierData(ctx, s)
+	} else if result == nil {
 		if result = c.connect(ctx); result == nil {
 			result = c.runTarn(ctx, s)
 		}
@@ -60,6 +62,17 @@ func (c *call) describe(ctx context.Context) error {
 	}
 	d.Storage = storage.Bytes()
 	return cmp.Or(result, d.print(format))
+}
+
+// describeEarlierData prints the history of a claim that waits. Tarn then fails because the claim has no volume, which is no news.
+func (c *call) describeEarlierData(ctx context.Context, s podexec.Streams) {
+	err := c.connect(ctx)
+	if s.Err = io.Discard; err == nil {
+		err = c.runTarn(ctx, s)
+	}
+	if !hasFinished(err) {
+		c.note("cannot read the claim's history: " + err.Error())
+	}
 }
 
 func (d description) print(format string) error {

@@ -188,6 +188,9 @@ func (r *Result) choose(v catalog.View, claims [][]catalog.Series, req RestoreRe
 		if s := v.Standing(series); s != reassign.Own && s != reassign.Earlier {
 			b.Use.IsImported = true // the copy inherits this
 		}
+		if later := v.Of(b.UUID); len(later) > 0 {
+			b.Policy = b.Policy.NoShorterThan(later.Newest().Policy)
+		}
 		list = append(list, b)
 		if b.Time.After(newest[b.Owner.Namespace]) {
 			newest[b.Owner.Namespace] = b.Time

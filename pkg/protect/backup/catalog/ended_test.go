@@ -169,3 +169,10 @@ func TestAHistoryLacksWhatAnotherClaimHasWrittenToItsFormerVolume(t *testing.T) 
 		}
 	}
 }
+
+func TestADiscardCountsForATimeBeforeIt(t *testing.T) {
+	c := New(newDiary().backUp("a1").record("a", record.Choice{Number: 2, Discarded: onDay(3)}).Contents)
+	if s, err := c.View(Reader{}).Choose(Selection{}, c.All(), onDay(2)); err == nil || !strings.Contains(err.Error(), "discarded copy") {
+		t.Errorf("got %q: %v", s.Newest().Data, err)
+	}
+}

@@ -198,8 +198,9 @@ func (v View) candidatesAt(sel Selection, rivals []Series, at time.Time) (list l
 }
 
 // asSelected lets the installation that a user has named count as the reader's, and a named volume as not discarded.
+// Any other discard counts also for a time before it.
 func (v View) asSelected(sel Selection, s Series, c reassign.Candidate) reassign.Candidate {
-	if sel.namesUUID(s) || v.DiscardedAt(c.UUID).IsZero() {
+	if c.Choice.Discarded = v.DiscardedAt(c.UUID); sel.namesUUID(s) {
 		c.Choice.Discarded = time.Time{}
 	}
 	switch {

@@ -27,7 +27,7 @@ func isRepeated(live *record.Volume, req Request, agreed *Item) bool {
 		return agreed.Outgoing == mark.For
 	}
 	// The claim's last backup can only have the data of an untouched volume.
-	wantsOwnLastBackup := req.From == "" && req.At.IsZero()
+	wantsOwnLastBackup := req.From == "" && req.Installation == "" && req.At.IsZero()
 	return mark.Selection == req.selection() && (req.Undo || wantsOwnLastBackup)
 }
 

@@ -128,5 +128,11 @@ func TestGettingDataBackShortensNoSchedule(t *testing.T) {
 	former := h.volume(id).Substitute().For
 	rig.Must(t, h.Delete(t.Context(), id))
 	id = cluster.Bind(claim("pvc-3"), "from the trash").ID
-	h.wantRefusal(undoing(id), "kubectl tarn choose --volume "+former)
+	h.wantRefusal(undoing(id), "annotate the claim with "+volume.RebindAnnotation+"="+former)
+	rig.Must(t, h.Delete(t.Context(), id))
+	cluster.Annotation = former
+	v, err := cluster.Try(claim("pvc-4"))
+	if rig.Must(t, err); h.volume(v.ID).UUID != former {
+		t.Errorf("the advice has given the claim %s", h.volume(v.ID).UUID)
+	}
 }

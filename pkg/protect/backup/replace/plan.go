@@ -276,7 +276,7 @@ func (j *job) planUndo(p *pool.Pool, from string) error {
 		case r.ID != j.live.ID:
 			if isBeforeRebind := r.UUID == cmp.Or(from, j.live.Substitute().For); isBeforeRebind {
 				return fault.New(fault.Precondition, "its former data %[1]s is in the trash, but with the ID from before a rebind: to go back, "+
-					"delete the claim, which keeps its present data in the trash, create it again, and choose that volume with `kubectl tarn choose --volume %[1]s`", r.UUID)
+					"annotate the claim with %[2]s=%[1]s, delete it, which keeps its present data in the trash, and apply it again", r.UUID, volume.RebindAnnotation)
 			}
 		case r.UUID == wanted:
 			j.incoming = r

@@ -30,20 +30,32 @@ func backedUpClaim(name string) provision.CreateRequest {
 
 // siteWithClaim has the claim shop/data with the volume a/pvc-1 and one backup.
 func siteWithClaim(t *testing.T) (routerSite, *routedHost, *claims.Cluster) {
-	s, a, _ := twoRoutedHosts(t, true)
-	cluster := &claims.Cluster{T: t, Name: "first"}
-	cluster.Connect(a.Env, a.backups, time.Minute)
-	cluster.Bind(backedUpClaim("pvc-1"), "")
-	a.runPod("pvc-1")
-	a.WriteData("pvc-1", volume.NFS, "early")
+	s, a, cluster := siteOf(t, newRepository(), "production", "first")
 	s.prints("backup run")
 	return s, a, cluster
 }
 
-func TestAMovedClaimRestoresIntoItsNewNamespace(t *testing.T) {
-	s, a, _ := siteWithClaim(t)
+func siteOf(t *testing.T, r repository, installation, clusterName string) (routerSite, *routedHost, *claims.Cluster) {
+	s := newRouterSite(t)
+	a := s.add("a", r, installation)
+	cluster := &claims.Cluster{T: t, Name: clusterName}
+	cluster.Connect(a.Env, a.backups, time.Minute)
+	cluster.Bind(backedUpClaim("pvc-1"), "")
+	a.runPod("pvc-1")
+	a.WriteData("pvc-1", volume.NFS, "early")
+	return s, a, cluster
+}
+
+// endSecond returns a time for --at that selects the backups so far, and no later one.
+func endSecond(t *testing.T) string {
 	at := time.Now().UTC().Format(time.RFC3339)
 	poll.Until(t, "the next second", func() bool { return time.Now().UTC().Format(time.RFC3339) != at })
+	return at
+}
+
+func TestAMovedClaimRestoresIntoItsNewNamespace(t *testing.T) {
+	s, a, _ := siteWithClaim(t)
+	at := endSecond(t)
 	a.moveToStore("pvc-1")
 	a.WriteData("pvc-1", volume.NFS, "late")
 	s.prints("backup run")
@@ -76,4 +88,55 @@ func TestProtectFindsTheBackupsJustAfterARebind(t *testing.T) {
 	rig.Must(t, a.Delete(t.Context(), "a/pvc-1"))
 	cluster.Bind(backedUpClaim("pvc-2"), "from the trash")
 	s.fails("protect shop/data --backups yearly=1", "destroys 2 of its 2 backups")
+}
+
+func TestProtectCountsTheBackupsFromBeforeAMove(t *testing.T) {
+	s, a, _ := siteWithClaim(t)
+	a.moveToStore("pvc-1")
+	s.prints("backup run")
+	s.prints("backup restore store/data --replace --yes")
+	s.prints("backup run")
+	s.fails("protect store/data --backups yearly=1", "of its 3 backups")
+}
+
+func TestARestoreOfAnEarlierBackupKeepsTheLaterSchedules(t *testing.T) {
+	s, a, _ := siteWithClaim(t)
+	at := endSecond(t)
+	s.prints("protect shop/data --backups last=3,daily=90 --snapshots daily=80 --yes")
+	s.prints("backup run")
+	rig.Must(t, a.Delete(t.Context(), "a/pvc-1"))
+	s.prints("trash empty --yes")
+	s.prints("backup restore shop/data --at " + at)
+	s.prints("protect shop/data", "daily=80", "daily=90")
+}
+
+func TestTheHistoryOfADeletedClaimLacksAnotherClustersData(t *testing.T) {
+	shared := newRepository()
+	staging, host, _ := siteOf(t, shared, "", "staging")
+	production, other, _ := siteOf(t, shared, "", "production")
+	for range 2 {
+		endSecond(t)
+		staging.prints("backup run")
+		endSecond(t)
+		production.prints("backup run")
+	}
+	own := host.uuid("pvc-1")
+	rig.Must(t, host.Delete(t.Context(), "a/pvc-1"))
+	staging.fails("describe shop/data", "backup restore "+own, "!"+other.uuid("pvc-1"))
+}
+
+func TestARepeatedRefreshFromAnotherInstallationGetsItsNewerData(t *testing.T) {
+	shared := newRepository()
+	production, source, _ := siteOf(t, shared, "production", "first")
+	production.prints("backup run")
+	staging := newRouterSite(t)
+	host := staging.add("a", shared, "staging")
+	staging.prints("backup restore shop/data --installation production")
+	host.runPod("pvc-1")
+	for _, text := range []string{"monday", "tuesday"} {
+		source.WriteData("pvc-1", volume.NFS, text)
+		production.prints("backup run")
+		staging.prints("backup restore shop/data --replace --installation production --yes")
+		host.WantData("pvc-1", volume.NFS, text)
+	}
 }
