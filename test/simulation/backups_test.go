@@ -79,7 +79,8 @@ func (s *site) restoreLast(c *claim, as string) dataset {
 	if err != nil {
 		s.note("the restore refuses: %v", err)
 		mayLackTheVolume := c.hasLostItsPool || len(s.hosts) > 1 // the first host plans the restore
-		s.require(!c.isRecordable || c.hasUnrelatedVolumes || s.hasRival() && mayLackTheVolume, needlessRefusal, "%v", err)
+		hasSeveralOrigins := s.hasRival() || s.lacksSuccession && s.wasUnnamed
+		s.require(!c.isRecordable || c.hasUnrelatedVolumes || hasSeveralOrigins && mayLackTheVolume, needlessRefusal, "%v", err)
 		req.Names = []string{best.uuid}
 		id, err = s.restore(req)
 		s.must(err)
