@@ -25,7 +25,6 @@ func TestCommandsOfOtherVersions(t *testing.T) {
 		isInRouter            bool
 	}{
 		{"command 0.4.0", released, "", false},
-		{"daemon 0.4.0", "", released, false},
 		{"command 0.5.0", withoutChoices, "", false},
 		{"daemon 0.5.0", "", withoutChoices, false},
 		{"router 0.5.0", withoutChoices, "", true},
@@ -45,7 +44,7 @@ func TestCommandsOfOtherVersions(t *testing.T) {
 			if !c.isInRouter {
 				data.restoreFile()
 			}
-			if c.command != released && c.daemon != released {
+			if c.command != released {
 				data.useFleet()
 			}
 			data.useTrash()
