@@ -238,7 +238,9 @@ func backupForgetCommand() *cobra.Command {
 		}
 		if !*yes {
 			printWarnings(c, slices.Concat(plan.Warnings, plan.Failures)...)
-			printWarnings(c, "this destroys the following backups for good: they can be the only copy of a deleted claim, or of an earlier state")
+			if len(plan.Backups) > 0 {
+				printWarnings(c, "this destroys the following backups for good: they can be the only copy of a deleted claim, or of an earlier state")
+			}
 			if err := errors.Join(printBackups(c.ErrOrStderr(), plan), confirm(c.Context(), len(plan.Backups))); err != nil {
 				return err
 			}

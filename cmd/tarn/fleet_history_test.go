@@ -77,6 +77,22 @@ func TestEmptyingTheTrashNamesTheLoss(t *testing.T) {
 	s.fails("trash empty", "from before its replacement for good, .* no backup", "!last backup", "!cannot list")
 }
 
+func TestARepositoryThatHangsBlocksNoCleanup(t *testing.T) {
+	s, a, _ := hostsWithBackups(t, true, "data")
+	s.prints("backup restore shop/web --replace --yes")
+	_, resume := a.repository.Stall("list")
+	defer resume()
+	s.prints("trash empty --yes", "cannot list all backups", "removed a/one")
+}
+
+func TestAReplacementNamesNoSnapshotThatIsGone(t *testing.T) {
+	s, a, _ := hostsWithBackups(t, true, "data")
+	s.prints("snapshots create shop/web --name gone")
+	dataset := regexp.MustCompile(`tank/\S+@\S+`).FindString(s.prints("snapshots shop/web -o wide"))
+	rig.Must(t, a.ZFS().DestroyDeferred(t.Context(), dataset))
+	s.prints("backup restore shop/web --replace --dry-run", "!the snapshot gone")
+}
+
 func TestASnapshotOfANamespace(t *testing.T) {
 	s, a, _ := hostsWithBackups(t, true, "data")
 	a.create("three", "log")

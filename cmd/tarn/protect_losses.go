@@ -38,16 +38,25 @@ func lossesOfProtect(c *cobra.Command, hosts *client.Hosts, req provision.Protec
 			return nil, err
 		}
 	}
-	shorter = slices.DeleteFunc(changes, func(s scheduleChange) bool {
-		// A target that the volume has used earlier can have backups of any schedule.
-		mayShorten := s.before.Backup != s.after.Backup || isShorter(s.before.BackupRule(), s.after.BackupRule())
-		startsSchedule := req.Parameters[class.ParamBackups] != "" || s.before.Backup == "" && !s.after.Backups.IsZero()
-		return !startsSchedule || s.after.Backup == "" || !mayShorten
-	})
+	setsSchedule := req.Parameters[class.ParamBackups] != ""
+	shorter = slices.DeleteFunc(changes, func(s scheduleChange) bool { return !s.mayExpireBackups(setsSchedule) })
 	if len(shorter) == 0 {
 		return losses, nil
 	}
 	return append(losses, lostBackups(c, hosts, shorter)...), nil
+}
+
+// mayExpireBackups reports whether the repository must be listed. A target that the volume has used earlier can still have
+// backups from a longer schedule.
+func (s scheduleChange) mayExpireBackups(setsSchedule bool) bool {
+	switch {
+	case s.after.Backup == "":
+		return false
+	case s.after.Backup == s.before.Backup:
+		return isShorter(s.before.BackupRule(), s.after.BackupRule())
+	}
+	resumesOwnSchedule := s.before.Backup == "" && !s.after.Backups.IsZero()
+	return setsSchedule || resumesOwnSchedule
 }
 
 // isShorter knows that the zero rule keeps everything.

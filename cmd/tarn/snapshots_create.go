@@ -31,7 +31,7 @@ func snapshotsCreateCommand() *cobra.Command {
 		}
 		if c.Flags().Changed("keep") {
 			var isValid bool
-			// A user who types 30 or 6m means days or months.
+			// The minimum catches 30 meant as days, and 6m meant as months.
 			if req.Keep, isValid = input.Duration(*keep); !isValid || req.Keep < time.Hour {
 				return fmt.Errorf("--keep is %q; it must be an hour or more, such as 12h or 30d", *keep)
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 )
 
-// listBackupsBriefly serves a warning, which must not block its command while a repository hangs.
+// listBackupsBriefly gives up after 15 seconds, so that a repository that hangs cannot block a command that only warns.
 func listBackupsBriefly(ctx context.Context, hosts *client.Hosts, scope backup.Scope) (_ []backup.Row, failures []string) {
 	if hosts.LacksDaemon() {
 		return nil, []string{admin.ErrNotRunning.Error()}

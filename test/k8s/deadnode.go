@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -146,7 +148,11 @@ func (l *nodeLoss) inGuest(name string) string { return "/mnt/" + base(l.dir) + 
 const kernelLogMark = "k8s: the test reads from here"
 
 func (l *nodeLoss) markKernelLog(ctx context.Context, node string) error {
-	_, err := l.on(ctx, node, "sh", "-c", "echo '"+kernelLogMark+"' >/dev/kmsg")
+	const name = "kernel-log-mark"
+	if err := os.WriteFile(filepath.Join(l.dir, name), []byte(kernelLogMark+"\n"), 0o644); err != nil {
+		return err
+	}
+	_, err := l.on(ctx, node, "dd", "if="+l.inGuest(name), "of=/dev/kmsg", "status=none")
 	return err
 }
 

@@ -108,4 +108,6 @@ func TestDescribeJoinsBothParts(t *testing.T) {
 	w.expect("describe data -o yaml", 0, "phase: Bound", "sizeBytes: 1073741824000", "!\x1b")
 	w.add("persistentvolumeclaims/shop/new", "spec: {storageClassName: typo}, status: {phase: Pending}")
 	w.expect("describe new", 0, "typo does not exist", ": describe shop/new")
+	w.Replies["describe"] = reply{Err: "host a does not answer", Status: 1}
+	w.expect("describe new", 0, "typo does not exist", "host a does not answer")
 }

@@ -64,10 +64,11 @@ func (c *call) describe(ctx context.Context) error {
 	return cmp.Or(result, d.print(format))
 }
 
-// describeEarlierData prints the history of a claim that waits. Tarn then fails because the claim has no volume, which is no news.
+// describeEarlierData prints the history of an unbound claim. Tarn exits with 1 for a claim without a volume, so its
+// messages are shown, but its exit status is ignored.
 func (c *call) describeEarlierData(ctx context.Context, s podexec.Streams) {
 	err := c.connect(ctx)
-	if s.Err = io.Discard; err == nil {
+	if err == nil {
 		err = c.runTarn(ctx, s)
 	}
 	if !hasFinished(err) {

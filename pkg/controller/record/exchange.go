@@ -76,5 +76,5 @@ func (r *Volume) IsWaitingFor(live *Volume) bool {
 // IsUnusedSinceExchange reports whether an exchange has given the volume its ID, and no node has had it since.
 func (r *Volume) IsUnusedSinceExchange() bool {
 	s := r.Substitute()
-	return s.ID == r.ID.Component && !s.Time.IsZero() && r.Use(time.Now()).Last.Equal(s.Time)
+	return r.HasReplaced() && !s.Time.IsZero() && r.Use(time.Now()).Last.Equal(s.Time)
 }

@@ -121,7 +121,7 @@ func CheckRestorable(p *pool.Pool, r *record.Volume) error {
 	return nil
 }
 
-// takenError does not advise a deletion if an exchange can bring the volume back, and no exchange that would change another claim.
+// takenError explains why the name of r is in use. It advises --undo only if both volumes have the same claim.
 func takenError(r *record.Volume, successor zfs.Dataset) error {
 	if next, isVolume := record.Read(r.ID, successor); !isVolume || !next.HasReplaced() {
 		return fault.New(fault.Exists, "cannot restore volume %s: a newer volume or dataset has its name: see `tarn describe %[1]s`", r.ID)

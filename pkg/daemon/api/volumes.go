@@ -87,7 +87,7 @@ func (h Host) names(ctx context.Context, p *pool.Pool) (list []Names, _ error) {
 // succeededBy returns "" for a copy beside its original, and for a volume that lacks some of the backup's files.
 func succeededBy(r *record.Volume) string {
 	restored := record.ReadRestored(r.Dataset)
-	isReplacement := r.Substitute().ID == r.ID.Component
+	isReplacement := r.HasReplaced()
 	isBeside := strings.HasPrefix(r.ID.Component, catalog.CopyPrefix) && !isReplacement
 	if restored.Backup == "" || len(restored.Predecessors) == 0 || isBeside || r.MissingFiles() != "" {
 		return ""

@@ -64,8 +64,8 @@ func (w *Watcher) Check(ctx context.Context, now time.Time) error {
 	}
 	byPool, misses := map[string][]string{}, map[string]int{}
 	for _, id := range slices.Sorted(maps.Keys(names)) {
-		count, isOpen := w.misses[id]
-		if pool, isValid := poolOf(id); isValid && (isFull || isOpen) {
+		count, needsRecheck := w.misses[id]
+		if pool, isValid := poolOf(id); isValid && (isFull || needsRecheck) {
 			byPool[pool], misses[id] = append(byPool[pool], id), count
 		}
 	}

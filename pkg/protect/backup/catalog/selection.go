@@ -198,7 +198,7 @@ func (v View) candidatesAt(sel Selection, rivals []Series, at time.Time) (list l
 }
 
 // asSelected lets the installation that a user has named count as the reader's, and a named volume as not discarded.
-// Any other discard counts also for a time before it.
+// Other discarded volumes stay excluded, even if --at is before their discard.
 func (v View) asSelected(sel Selection, s Series, c reassign.Candidate) reassign.Candidate {
 	if c.Choice.Discarded = v.DiscardedAt(c.UUID); sel.namesUUID(s) {
 		c.Choice.Discarded = time.Time{}

@@ -25,9 +25,9 @@ func (s Series) Sound() Series {
 
 // Until omits the backups after a time. The zero time omits none.
 //
-// A backup can be from a clock that was behind if its time is before that of an earlier backup, of the backup from which
-// the volume was made, or of the choice of its target. It counts only if t is exactly its time, or if a
-// later backup counts. A time in the future refutes no other.
+// A backup's time is doubtful if it is before an earlier backup, before the backup from which the volume was restored, or
+// before the volume got its target. The clock may then have been behind. Such a backup counts only if t is exactly its
+// time, or if a later backup counts. A time in the future makes no other doubtful.
 func (s Series) Until(t time.Time) Series {
 	if t.IsZero() {
 		return slices.Clone(s)

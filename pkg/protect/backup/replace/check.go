@@ -17,9 +17,9 @@ import (
 
 // This file has the checks that only the first plan needs.
 
-// warnOfSnapshots names the snapshots whose owners do not expect them to go to the trash.
+// warnOfSnapshots warns that manual snapshots and those of other tools go to the trash with the present data.
 func (s Service) warnOfSnapshots(ctx context.Context, jobs []*job) error {
-	byDataset, isListed := map[string][]string{}, map[string]bool{}
+	byDataset, isListed, exists := map[string][]string{}, map[string]bool{}, map[string]bool{}
 	for _, j := range jobs {
 		if !j.IsPending() {
 			continue
@@ -31,13 +31,14 @@ func (s Service) warnOfSnapshots(ctx context.Context, jobs []*job) error {
 			}
 			isListed[name] = true
 			for _, e := range list {
+				exists[e.Dataset] = true
 				if dataset, _, _ := zfs.CutSnapshot(e.Dataset); e.Kind == report.KindForeign {
 					byDataset[dataset] = append(byDataset[dataset], e.Name)
 				}
 			}
 		}
 		for _, point := range record.ReadSavepoints(j.live.Dataset).Kept {
-			if point.Label != "" {
+			if point.Label != "" && exists[j.live.Dataset.Name+"@"+point.Name()] {
 				j.Warnings = append(j.Warnings, fmt.Sprintf("the snapshot %s ends when the present data leaves the trash, even if that is before %s: "+
 					"to keep its data, run `tarn clone %[3]s %[1]s`", point.Label, lineage.Stamp(point.Until), j.Volume))
 			}
@@ -79,7 +80,7 @@ func (s Service) checkCanKeep(ctx context.Context, name string) error {
 func (j *job) copyError(cause error) error {
 	err := fmt.Errorf("cannot restore %s beside its present data: %w", j.Label(), cause)
 	if fault.Kind(cause) == fault.Exhausted {
-		err = fmt.Errorf("%w\ntwo ways need no room for a second volume, but both destroy what was written to %s since, and no backup may have that: "+
+		err = fmt.Errorf("%w\ntwo ways need no room for a second volume, but both destroy what was written to %s after that snapshot or backup: "+
 			"`tarn rollback` to a snapshot, or deleting the claim, removing its volume %s from the trash, and restoring its backup", err, j.Label(), j.live.UUID)
 	}
 	if len(j.Warnings) > 0 {

@@ -211,7 +211,7 @@ func (s Service) planOne(ctx context.Context, req Request, volumeID string, agre
 		j.setReplaced(req.Undo)
 		return j, nil
 	}
-	hasGoneBack := live.Substitute().ID == live.ID.Component && strings.HasPrefix(live.Substitute().Selection, undoFlag)
+	hasGoneBack := live.HasReplaced() && strings.HasPrefix(live.Substitute().Selection, undoFlag)
 	if isOneOfMany := req.SkipsLacking && req.From == ""; req.Undo && hasGoneBack && isOneOfMany {
 		err = fmt.Errorf("%w, because its replacement is already undone: to redo that, name the claim", errLacking)
 	} else if req.Undo {
@@ -266,8 +266,8 @@ func (j *job) describe(r *record.Volume, isFromTrash bool) {
 // planUndo takes the volume that the present one has replaced, unless the user names another.
 func (j *job) planUndo(p *pool.Pool, from string) error {
 	wanted := from
-	if mark := j.live.Substitute(); from == "" && mark.ID == j.live.ID.Component {
-		wanted = mark.For
+	if from == "" && j.live.HasReplaced() {
+		wanted = j.live.Substitute().For
 	}
 	var others []string
 	for _, r := range p.Index.ListTombstones() {
