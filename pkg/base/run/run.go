@@ -78,7 +78,8 @@ func (e *Error) Error() string {
 		return missing.Error()
 	}
 	if e.Stderr != "" {
-		return fmt.Sprintf("%s: %v: %s", e.Line, e.Err, e.Stderr)
+		lines := slices.Compact(strings.Split(e.Stderr, "\n")) // a tool that retries repeats its complaint
+		return fmt.Sprintf("%s: %v: %s", e.Line, e.Err, strings.Join(lines, "\n"))
 	}
 	return fmt.Sprintf("%s: %v", e.Line, e.Err)
 }
