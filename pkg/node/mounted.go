@@ -66,7 +66,7 @@ func (s *Service) findMountedVolume(ctx context.Context, volumeID, path string) 
 		}
 	}
 	if len(records) > 0 {
-		return nil, notAtPathError(volumeID, path, "the path has an unrelated mount of "+p.mount.Source)
+		return nil, notAtPathError(volumeID, path, "the path has a mount of "+p.mount.Source+", which is unrelated or from an attachment that has ended")
 	}
 	p.record, err = s.recoverRecordAtTarget(volumeID, p.mount)
 	if errors.Is(err, fault.Precondition) {

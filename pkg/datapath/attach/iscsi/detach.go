@@ -138,9 +138,14 @@ func (a *Attacher) flush(ctx context.Context, s session) error {
 func (a *Attacher) logout(ctx context.Context, s session) error {
 	err := a.iscsiadm(ctx, nil, "-m", "session", "-r", strconv.Itoa(s.id), "-u")
 	switch run.ExitCode(err) {
-	case 0, exitSessionNotFound, exitNoObjects, exitSysfsLookup, exitDatabase:
-		// These codes mean success or can mean that the session was already gone. The poll below
-		// checks in sysfs whether the session still exists.
+	case 0, exitSessionNotFound, exitNoObjects, exitSysfsLookup, exitDatabase, exitInternal:
+		// These codes mean success, or can mean that the session was already gone or that another logout is running.
+		// The poll below checks in sysfs whether the session still exists.
+	case exitNotConnected:
+		// After its restart, iscsid refuses a logout until the session has logged in again, which the host may never allow.
+		if err := a.unbind(s); err != nil {
+			return fault.New(fault.Unavailable, "cannot end session %d: %w", s.id, err)
+		}
 	default:
 		return classifyError(err, fmt.Sprintf("log out of session %d", s.id))
 	}

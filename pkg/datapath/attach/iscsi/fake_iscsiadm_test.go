@@ -215,6 +215,11 @@ func (w world) session(o map[string]string) int {
 		w.hang()
 	case "refuse":
 		return complain(9, "initiator reported error (9 - internal error)")
+	case "another logout":
+		w.close(filepath.Base(dir))
+		return complain(9, "initiator reported error (9 - internal error)")
+	case "restarted":
+		return complain(32, "initiator reported error (32 - target likely not connected)")
 	case "no daemon":
 		return complain(20, "initiator reported error (20 - could not connect to iscsid)")
 	}

@@ -134,6 +134,7 @@ func (w world) attacher(log io.Writer) *Attacher {
 	a.multipathDir = w.path("multipath")
 	a.responds = func(_ context.Context, address string) bool { return w.servers()[address] != server{} }
 	a.kernel = fakeCalls{a.run}
+	a.unbind = func(s session) error { w.close(filepath.Base(s.dir)); return nil }
 	a.databases = []string{w.path("etc"), w.path("no-such-database")}
 	a.lock.path, a.lock.orphanAge = w.path("lock.write"), 20*time.Millisecond
 	a.deviceTimeout, a.unlistedTimeout, a.busyTimeout = 2*time.Second, 200*time.Millisecond, 300*time.Millisecond

@@ -52,6 +52,8 @@ type Attacher struct {
 	run    *run.Runner
 	cfg    Config
 	kernel blockingCalls
+	// unbind is unbindInKernel, except in tests.
+	unbind func(session) error
 	// endless makes iscsid retry a lost session forever, even if iscsid.conf sets a limit.
 	endless bool
 	// isPath gives new sessions the settings for one of several paths.
@@ -102,7 +104,7 @@ func New(r *run.Runner, cfg Config) *Attacher {
 		cfg.LoginTimeout = defaultLoginTimeout
 	}
 	return &Attacher{
-		run: r, cfg: cfg, kernel: kernel.New(r),
+		run: r, cfg: cfg, kernel: kernel.New(r), unbind: unbindInKernel,
 		interfaces: make(chan struct{}, 1),
 		mounts:     mount.New(r).Mounts,
 		processes:  procs.Host,

@@ -18,6 +18,7 @@ const (
 	exitLogin           = 5
 	exitDatabase        = 6
 	exitTimeout         = 8
+	exitInternal        = 9
 	exitLogout          = 10
 	exitPDUTimeout      = 11
 	exitNoTransport     = 12
@@ -28,6 +29,7 @@ const (
 	exitNoObjects       = 21
 	exitSysfsLookup     = 22
 	exitAuthorization   = 24
+	exitNotConnected    = 32
 )
 
 // iscsiadm runs iscsiadm(8) and masks secrets in its error output. args must not contain

@@ -25,6 +25,16 @@ func TestSeverLogsOutAMountedDisk(t *testing.T) {
 	}
 }
 
+func TestSeverEndsASessionWhoseLogoutIscsidRefuses(t *testing.T) {
+	for _, mode := range []string{"restarted", "another logout"} {
+		w, a := attached(t)
+		w.set("logout.mode", mode)
+		if err := a.Sever(ctx, testTarget()); err != nil || len(w.sessionsLeft()) > 0 {
+			t.Errorf("%s: got error %v, and the sessions %v are left", mode, err, w.sessionsLeft())
+		}
+	}
+}
+
 func TestDetachRemovesOnlyItsOwnEmptyMap(t *testing.T) {
 	w := newWorld(t)
 	a := w.attacher(io.Discard)
