@@ -149,6 +149,7 @@ const (
 // These run on both Debian 12 and 13, whose kernels treat a refused session differently.
 const (
 	comebackTests = "AnEndedPublicationCannotWrite ISCSI NVMe NFS TwoPaths TheHostsStatementFailsWaitingIO AMissingExportFailsNoIO " +
+		"ACopyOnTheServerEndsWithItsPublication TheLocksOfSeveralLostVolumesAreReleased ANodeRecoversAfterARestartOfIscsid " +
 		"Upgrade AnOlderNodeWaitsForItsUpgrade"
 	lostNodeScenarios = "ISCSI NVMe NFS SharedISCSI SharedNVMe SharedNFS"
 )

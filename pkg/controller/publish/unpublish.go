@@ -3,6 +3,7 @@ package publish
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -114,9 +115,11 @@ func (pb *Publisher) unpublish(ctx context.Context, p *pool.Pool, r *record.Volu
 		return err
 	}
 	var gone []string
+	var addresses []netip.Addr
 	for _, n := range nodes {
-		if _, ok := r.Publications[n]; ok {
-			gone = append(gone, n)
+		if pub, ok := r.Publications[n]; ok {
+			node, _ := volume.ParseNodeID(pub.NodeID) // an invalid ID has no addresses
+			gone, addresses = append(gone, n), append(addresses, node.Addresses...)
 			delete(r.Publications, n)
 		}
 	}
@@ -133,6 +136,11 @@ func (pb *Publisher) unpublish(ctx context.Context, p *pool.Pool, r *record.Volu
 	}
 	if err := exporter.Ensure(ctx, v); err != nil {
 		return err
+	}
+	if copier, ok := exporter.(export.Copier); ok {
+		if err := copier.AwaitCopies(ctx, v, addresses); err != nil {
+			return err
+		}
 	}
 	if len(gone) > 0 {
 		pb.recordUse(ctx, r)

@@ -160,6 +160,13 @@ type LockKeeper interface {
 	ReleaseEnded(ctx context.Context, v Volume, c Client) error
 }
 
+// Copier is an Exporter whose server copies files for a node, and finishes such a copy even without the export.
+type Copier interface {
+	// AwaitCopies waits for the copies that a node may have started on a volume. Call it after Ensure has removed the
+	// node's access. It returns fault.Unavailable if they take long.
+	AwaitCopies(ctx context.Context, v Volume, addresses []netip.Addr) error
+}
+
 // SessionLister is an Exporter that can list the connected nodes.
 type SessionLister interface {
 	// Sessions returns the clients that are logged in to a volume.

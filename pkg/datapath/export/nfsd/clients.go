@@ -57,14 +57,19 @@ func (r *Releaser) CheckIdle(dir string) error {
 
 // usesSeveralFilesystems also reports true if the client's state is unreadable.
 func usesSeveralFilesystems(client string) bool {
+	devices, err := devicesWithState(client)
+	return err != nil || len(devices) > 1
+}
+
+// devicesWithState returns the filesystems on which a client has state, each once, as hexadecimal MAJOR:MINOR.
+func devicesWithState(client string) (devices []string, err error) {
 	text, err := os.ReadFile(filepath.Join(client, "states"))
-	devices := map[string]bool{}
 	for _, state := range splitStates(string(text)) {
-		if m := superblock.FindStringSubmatch(state); m != nil {
-			devices[m[1]] = true
+		if m := superblock.FindStringSubmatch(state); m != nil && !slices.Contains(devices, m[1]) {
+			devices = append(devices, m[1])
 		}
 	}
-	return err != nil || len(devices) > 1
+	return devices, err
 }
 
 func openFileError(addr netip.Addr, file string) error {

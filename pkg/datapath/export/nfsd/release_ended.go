@@ -3,11 +3,14 @@ package nfsd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/moby/sys/mountinfo"
 
 	"github.com/tarn-csi/tarn/pkg/datapath/export"
 )
@@ -22,11 +25,11 @@ func (e *Exporter) ReleaseEnded(_ context.Context, v export.Volume, c export.Cli
 	if err != nil {
 		return err
 	}
-	hasOtherExports, err := e.exportsAnythingTo(c.Node.Addresses)
+	exported, err := e.exportedTo(c.Node.Addresses)
 	if err != nil {
 		return err
 	}
-	if !hasOtherExports { // a lost node, whose state on all its former volumes would return with the lease
+	if len(exported) == 0 { // a lost node, whose state on all its former volumes would return with the lease
 		for client, addr := range clients {
 			if hasLapsed(client) {
 				err = errors.Join(err, expireClient(client, addr))
@@ -37,7 +40,7 @@ func (e *Exporter) ReleaseEnded(_ context.Context, v export.Volume, c export.Cli
 		return errors.Join(err, statErr) // a filesystem that is not mounted has no locks
 	}
 	err = errors.Join(err, visitClients(slices.Collect(maps.Keys(clients)), v.Source, func(client string, addr netip.Addr, _ string) error {
-		if hasOtherExports && usesSeveralFilesystems(client) {
+		if len(exported) > 0 && usesOtherExports(client, v.Source, exported) {
 			return nil
 		}
 		return expireClient(client, addr)
@@ -55,17 +58,42 @@ func (e *Exporter) ReleaseEnded(_ context.Context, v export.Volume, c export.Cli
 	return r.unlock(v.Source)
 }
 
-// exportsAnythingTo includes the exports of other programs.
-func (e *Exporter) exportsAnythingTo(addresses []netip.Addr) (bool, error) {
+// exportedTo returns the paths that a node can mount. It includes the exports of other programs.
+func (e *Exporter) exportedTo(addresses []netip.Addr) (paths []string, err error) {
 	table, err := e.table()
-	for _, hosts := range table {
+	for path, hosts := range table {
 		for host := range hosts {
 			if mayInclude(host, addresses) {
-				return true, nil
+				paths = append(paths, e.settings.recent().RootDir.OnHost(path))
 			}
 		}
 	}
-	return false, err
+	return paths, err
+}
+
+// usesOtherExports reports whether a client has state outside dir that it can still use. Its state on other volumes
+// that it has lost does not count, or each of those would protect the others. An unknown filesystem counts as in use.
+func usesOtherExports(client, dir string, exported []string) bool {
+	devices, err := devicesWithState(client)
+	mounts, mountErr := mountinfo.GetMounts(nil)
+	if err != nil || mountErr != nil {
+		return true
+	}
+	for _, device := range devices {
+		var points []string
+		for _, m := range mounts {
+			if fmt.Sprintf("%02x:%02x", m.Major, m.Minor) == device {
+				points = append(points, m.Mountpoint)
+			}
+		}
+		isExported := slices.ContainsFunc(points, func(point string) bool {
+			return slices.ContainsFunc(exported, func(path string) bool { return isAtOrBelow(path, point) || isAtOrBelow(point, path) })
+		})
+		if len(points) == 0 || isExported && !slices.Contains(points, dir) {
+			return true
+		}
+	}
+	return false
 }
 
 // clientsAt returns the NFSv4 clients that have one of the addresses, by their directory in /proc.

@@ -318,6 +318,8 @@ func TestANewPublicationReleasesOnlyEndedState(t *testing.T) {
 				h.write(path, strings.Replace(h.read(path), "confirmed", "courtesy", 1))
 			}
 			if c.exportedTo != "" {
+				path := filepath.Join(filepath.Dir(ctl), "states")
+				h.write(path, strings.ReplaceAll(h.read(path), "00:1f", "fff:1f")) // no filesystem of this machine has that number
 				h.write(paths.Etab, "/other\t"+c.exportedTo+"(rw)\n")
 			}
 			v := export.Volume{Source: volumeDir}
@@ -330,5 +332,18 @@ func TestANewPublicationReleasesOnlyEndedState(t *testing.T) {
 				t.Errorf("expired: %t, unlocked: %t, error: %v", isExpired, isUnlocked, err)
 			}
 		})
+	}
+}
+
+func TestStateOnALostVolumeProtectsNoOtherState(t *testing.T) {
+	h := newHost(t)
+	onVolume, onOther := filepath.Dir(h.client("1", "192.0.2.1:754", "/proc")), filepath.Dir(h.client("2", "192.0.2.1:754", "/dev"))
+	first, _, _ := strings.Cut(h.read(onVolume+"/states"), "\n")
+	second, _, _ := strings.Cut(h.read(onOther+"/states"), "\n")
+	h.write(onVolume+"/states", first+"\n"+second+"\n")
+	for exported, want := range map[string]bool{"/idle": false, "/proc": false, "/dev": true, "/dev/share": true, "/": true} {
+		if got := usesOtherExports(onVolume, "/proc", []string{exported}); got != want {
+			t.Errorf("with an export of %s: got %t, want %t", exported, got, want)
+		}
 	}
 }
