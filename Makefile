@@ -55,9 +55,9 @@ scheduler: ## [1 min] Test the configuration for high availability with Pacemake
 
 # These tests mostly wait, so they all run at once.
 .PHONY: restic
-restic: ## [2 min] Test the client for backups with two versions of real restic and with rclone, as root
-	tools=$$(hack/backup-tools); PATH=$$tools:$$PATH CGO_ENABLED=0 $(GO) test -tags restic -count 1 -parallel 32 ./pkg/protect/backup/restic
-	tools=$$(hack/backup-tools --older); PATH=$$tools:$$PATH CGO_ENABLED=0 $(GO) test -tags restic -count 1 -parallel 32 ./pkg/protect/backup/restic
+restic: ## [2 min] Test the client for backups with two versions of real restic and with rclone, and open stored repositories, as root
+	tools=$$(hack/backup-tools); PATH=$$tools:$$PATH CGO_ENABLED=0 $(GO) test -tags restic -count 1 -parallel 32 ./pkg/protect/backup/restic ./test/stored
+	tools=$$(hack/backup-tools --older); PATH=$$tools:$$PATH CGO_ENABLED=0 $(GO) test -tags restic -count 1 -parallel 32 ./pkg/protect/backup/restic ./test/stored
 
 .PHONY: guest
 guest: build ## [30 min] Test the packages and the daemon on real ZFS, NFS and iSCSI in VMs
