@@ -144,6 +144,9 @@ build-qualify:
 
 ##@ Long tests in VMs
 
+# The tests of an upgrade start from version 0.6.0, which is this commit.
+RELEASED_COMMIT := c14ec5c9
+
 .PHONY: build-tools
 build-tools: build
 	CGO_ENABLED=0 $(GO) build -o bin/ ./hack/csi-call ./test/lab/writer ./test/lab/burst
@@ -177,19 +180,15 @@ lost-node: build-tools ## [10 min] Cut a node off with unwritten data, and retur
 failover: DISKS ?= $(if $(SCENARIOS),DRBD,DRBD|SharedDisks|Upgrade|TwoVersions)
 failover: build-tools ## [4 h] Set up two hosts with DRBD or shared disks, and break them while a node writes (SCENARIOS=LinkCut selects)
 	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
-	$(if $(findstring Upgrade,$(DISKS)),$(MAKE) build/failover-0.3.0)
-	$(if $(findstring TwoVersions,$(DISKS)),$(MAKE) build/failover-0.6.0)
+	$(if $(findstring Upgrade,$(DISKS))$(findstring TwoVersions,$(DISKS)),$(MAKE) build/failover-0.6.0)
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestFailoverWith($(DISKS))$$/($(SCENARIOS)|Records)' ./test/system/failover
 
-build/failover-0.3.0: COMMIT := b3078b1
-build/failover-0.4.0: COMMIT := 9b47b4c8
-build/failover-0.6.0: COMMIT := c14ec5c9
-build/failover-0.3.0 build/failover-0.4.0 build/failover-0.6.0:
-	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git clone -q . "$$source"; git -C "$$source" checkout -q $(COMMIT); \
+build/failover-0.6.0:
+	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git clone -q . "$$source"; git -C "$$source" checkout -q $(RELEASED_COMMIT); \
 	$(MAKE) -C "$$source" release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'; mkdir -p $(@D); mv "$$source/build/failover" $@
 
 .PHONY: migrate
-migrate: build-tools bin/tarn-0.2.0 ## [45 min] Migrate a pool between hosts with separate disks while a node writes, and promote a standby (SCENARIOS=Promotion selects)
+migrate: build-tools bin/tarn-0.6.0 ## [45 min] Migrate a pool between hosts with separate disks while a node writes, and promote a standby (SCENARIOS=Promotion selects)
 	$(if $(SCENARIOS),,TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.skip=TestHistories' hack/guest-tests --long ./pkg/protect/replica)
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 6h -run '^TestMigrate$$/($(SCENARIOS)|Records)' ./test/system/replica
 
@@ -199,14 +198,14 @@ join: build-tools ## [12 min] Join a host and nodes by token while a node writes
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestJoin$$' ./test/system/join
 
 .PHONY: switch
-switch: build-tools build/failover-0.3.0 ## [8 min] Upgrade a router, a host and its standby from 0.3.0, and switch them to the list of hosts while a node writes
+switch: build-tools build/failover-0.6.0 ## [8 min] Upgrade a router, a host and its standby from 0.6.0, and switch them to the list of hosts while a node writes
 	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestSwitch$$' ./test/system/join
 
 # Debian 12's OpenZFS must not send the encrypted volume.
 .PHONY: years
 years: export TARN_IMAGE := trixie
-years: build-tools build/failover-$(or $(TARN_FROM),0.3.0) ## [15 min] Take a database under load from 0.3.0 (or TARN_FROM=0.4.0) through a migration, a promotion and a restore, by the manual
+years: build-tools build/failover-0.6.0 ## [15 min] Take a database under load from 0.6.0 through a migration, a promotion and a restore, by the manual
 	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestYears$$' ./test/system/years
 
@@ -220,12 +219,12 @@ histories: ## [50 min] Play 50 random histories of a standby on real ZFS, starti
 
 # csi-sanity expands a mounted disk, which Debian 12's kernel does not allow with local access.
 .PHONY: local
-local: build-tools bin/tarn-0.4.0 ## [25 min] Test local access with both conformance suites, a power loss, version 0.4.0 and a promotion (SCENARIOS='PowerLoss|Access' omits the suites)
+local: build-tools bin/tarn-0.6.0 ## [25 min] Test local access with both conformance suites, a power loss, an upgrade and a promotion (SCENARIOS='PowerLoss|Access' omits the suites)
 	$(if $(SCENARIOS),,TARN_IMAGE=trixie TARN_CPUS=1 TARN_TEST_FLAGS=-test.v hack/guest-tests --long ./test/sanity/local)
 	CGO_ENABLED=0 $(GO) test -tags vm -p 1 -count 1 -v -timeout 1h -run '^TestLocal($(SCENARIOS))' ./test/system/outage ./test/system/replica
 
 .PHONY: standby
-standby: build-tools bin/tarn-0.3.0 ## [4 min] Upgrade two hosts with a standby, and follow the manual's repairs
+standby: build-tools bin/tarn-0.6.0 ## [4 min] Upgrade two hosts with a standby, and follow the manual's repairs
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestStandby$$' ./test/system/replica
 
 .PHONY: standby-keys
@@ -233,13 +232,8 @@ standby-keys: export TARN_IMAGE := trixie
 standby-keys: build-tools ## [4 min] Migrate to a host that first lacks the passwords of chap: secrets, and then a KMS key
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 1h -run '^TestReceiverKeys$$' ./test/system/replica
 
-bin/tarn-0.2.0: COMMIT := 45f0f24
-bin/tarn-0.3.0: COMMIT := b3078b1
-bin/tarn-0.4.0: COMMIT := 9b47b4c8
-bin/tarn-0.5.0: COMMIT := fa8e65dd
-bin/tarn-0.6.0: COMMIT := c14ec5c9
-bin/tarn-0.2.0 bin/tarn-0.3.0 bin/tarn-0.4.0 bin/tarn-0.5.0 bin/tarn-0.6.0:
-	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive $(COMMIT) | tar -x -C "$$source"; \
+bin/tarn-0.6.0:
+	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive $(RELEASED_COMMIT) | tar -x -C "$$source"; \
 	CGO_ENABLED=0 $(GO) build -C "$$source" -tags disable_pgv -ldflags '-s -w' -o '$(CURDIR)/$@' ./cmd/tarn
 
 .PHONY: router
@@ -250,14 +244,14 @@ router: build-tools ## [40 min] Run the CSI suites, a migration, a promotion and
 
 .PHONY: backup
 backup: SCENARIOS ?= .*
-backup: build bin/tarn-0.4.0 bin/tarn-0.5.0 ## [2 h] Back up and restore with restic and rclone's servers, also under faults (SCENARIOS='Manual|Damage' selects)
+backup: build bin/tarn-0.6.0 ## [2 h] Back up and restore with restic and rclone's servers, also under faults (SCENARIOS='Manual|Damage' selects)
 	CGO_ENABLED=0 $(GO) test -tags guest,long -c -o bin/backup.test ./test/backup
 	hack/vm/run --cached --coarse-time --cpus 1 --memory 4096 --timeout 10800 --share "$$(hack/backup-tools)" --share "$$(hack/vm/postgres)" \
 		--share "$$(hack/vm/jq)" --env "TARN_SEED=$${TARN_SEED:-}" $(VM_FLAGS) -- env --chdir=test/backup ../../bin/backup.test -test.v -test.run '^Test($(SCENARIOS))$$'
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^Test($(SCENARIOS))$$' ./test/backup
 
 .PHONY: backup-hosts
-backup-hosts: build-tools bin/tarn-0.3.0 ## [15 min] Back up with a router, a standby, the systemd unit and a downgrade (HOSTS=TwoHosts or Systemd selects)
+backup-hosts: build-tools ## [15 min] Back up with a router, a standby and the systemd unit (HOSTS=TwoHosts or Systemd selects)
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestBackupsWith$(HOSTS)' ./test/system/backup
 
 NVME_SCENARIOS := Life Sanity Backup Links Reboot Migration Failover
@@ -274,7 +268,6 @@ nvme-Sanity: build
 	TARN_CPUS=1 TARN_TEST_FLAGS='-test.v -test.run=^Test(ConformanceV0|SanityV1)$$' hack/guest-tests --long ./test/e2e
 nvme-Backup: build
 	TARN_TEST_FLAGS=-test.v hack/guest-tests ./test/backup
-nvme-Reboot: bin/tarn-0.3.0
 nvme-Links nvme-Reboot: nvme-%: build-tools
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^Test$*' ./test/system/paths
 nvme-Migration:
@@ -325,13 +318,9 @@ k8s-manifests: build ## [5 min] Apply every overlay and the chart to a real API 
 	hack/k8s/run manifests
 
 .PHONY: owners
-owners: build plugin bin/kubectl-tarn-0.5.0 ## [20 min] Deploy claims with kubectl, Flux and Helm around imports and restores, without a VM (SCENARIOS=Import selects)
+owners: build plugin ## [20 min] Deploy claims with kubectl, Flux and Helm around imports and restores, without a VM (SCENARIOS=Import selects)
 	kubernetes=$$(hack/k8s/binaries); tools=$$(hack/owner-tools); TARN_KUBERNETES=$$kubernetes TARN_OWNER_TOOLS=$$tools \
 		CGO_ENABLED=0 $(GO) test -tags owners -count 1 -v -timeout 1h -run '^TestOwners$$/($(SCENARIOS))' ./test/owners
-
-bin/kubectl-tarn-0.5.0:
-	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive fa8e65dd | tar -x -C "$$source"; \
-	CGO_ENABLED=0 $(GO) build -C "$$source" -ldflags '-s -w' -o '$(CURDIR)/$@' ./cmd/kubectl-tarn
 
 .PHONY: k8s-nvme
 k8s-nvme: build ## [15 min] Turn NVMe on in a real cluster, and test a dead node and the life of a claim
@@ -350,11 +339,11 @@ k8s-router: build ## [20 min] Upgrade a real cluster to a router with two storag
 	hack/k8s/run router
 
 .PHONY: k8s-join
-k8s-join: build plugin build/k8s/release-0.3.0 ## [25 min] Switch a released cluster to a list of hosts, join and migrate, isolate pods, and restore the keys
+k8s-join: build plugin build/k8s/release-0.6.0 ## [25 min] Switch a released cluster to a list of hosts, join and migrate, isolate pods, and restore the keys
 	hack/k8s/run join
 
 .PHONY: k8s-plugin
-k8s-plugin: build plugin build/k8s/release-0.4.0 ## [25 min] Run each command of `kubectl tarn` in a real cluster, with one host inside and one outside
+k8s-plugin: build plugin build/k8s/release-0.6.0 ## [25 min] Run each command of `kubectl tarn` in a real cluster, with one host inside and one outside
 	hack/k8s/run plugin
 
 .PHONY: k8s-import
@@ -365,11 +354,9 @@ k8s-import: build plugin ## [70 min] Import claims from the real democratic-csi 
 k8s-manual: build plugin ## [70 min] Follow the manual on stock machines, and compare the output (SCENARIOS=QuickStart, GettingStarted or SingleMachine)
 	hack/k8s/run manual
 
-build/k8s/release-0.3.0: COMMIT := b3078b1
-build/k8s/release-0.4.0: COMMIT := 9b47b4c8
-build/k8s/release-0.3.0 build/k8s/release-0.4.0: build/k8s/release-%:
-	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git clone -q . "$$source"; git -C "$$source" checkout -q $(COMMIT); \
-	$(MAKE) -C "$$source" release VERSION=$* RELEASE_FLAGS='-arch amd64 -only image,chart -out build/k8s'; mkdir -p $(@D); mv "$$source/build/k8s" $@
+build/k8s/release-0.6.0:
+	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git clone -q . "$$source"; git -C "$$source" checkout -q $(RELEASED_COMMIT); \
+	$(MAKE) -C "$$source" release VERSION=0.6.0 RELEASE_FLAGS='-arch amd64 -only image,chart -out build/k8s'; mkdir -p $(@D); mv "$$source/build/k8s" $@
 
 .PHONY: k8s-backup
 k8s-backup: build ## [12 min] Back up and restore claims in a real cluster, with only the chart's values and one Secret
@@ -395,7 +382,7 @@ bench: build-bench ## [2 h] Benchmark RPCs against bare commands in a VM; writes
 	hack/vm/run --cached --cpus 1 --memory 8192 --disk 8G --timeout 10800 $(VM_FLAGS) -- bin/bench $(BENCH_FLAGS)
 
 .PHONY: bench-beside
-bench-beside: bin/tarn-0.4.0 ## [35 min] Fail if a call or an idle minute costs more than with version 0.4.0; writes build/bench-beside.json
+bench-beside: bin/tarn-0.6.0 ## [35 min] Fail if a call or an idle minute costs more than with version 0.6.0; writes build/bench-beside.json
 	$(MAKE) bench VM_FLAGS='--emulate --slow-time $(VM_FLAGS)' BENCH_FLAGS='-beside $< -out build/bench-beside.json $(BENCH_FLAGS)'
 
 .PHONY: compare

@@ -35,7 +35,7 @@ var ownPieces = []piece{
 	// Debian 12's OpenZFS must not send encrypted volumes.
 	selected("migrate", "migrate TARN_MOVES=1", "TestMigrate", "Obstacles ThereAndBack Interruptions Records Promotion").
 		in(replicaTests).on("trixie").core("a migration loses no write, and old mounts cannot write after a promotion"),
-	whole("standby", "standby", "TestStandby", "Upgrade Vanished Downgrade Damaged NewDisks Reinstalled LostHost").
+	whole("standby", "standby", "TestStandby", "Upgrade Vanished Damaged NewDisks Reinstalled LostHost").
 		in(replicaTests).core("a standby keeps what its source has lost"),
 	whole("standby-keys", "standby-keys", "TestReceiverKeys", "Passwords KMSKey").in(replicaTests).on("trixie"),
 	long("replica-scenarios", "pkg/protect/replica", "ScenariosOnZFS FullPoolsOnZFS").on("trixie"),
@@ -49,12 +49,10 @@ var ownPieces = []piece{
 	long("local-v1", "test/sanity/local", "LocalSanityV1").on("trixie"),
 	long("local-features", "test/e2e", "LocalVolumeCanBeIDMapped LocalVolumeKeepsItsFeatures").on("trixie"),
 	goTests("local", "local SCENARIOS=PowerLoss|Access", "TestLocalPowerLoss",
-		"TestLocalAccess/OlderNode", "TestLocalAccess/OlderController", "TestLocalAccess/Migration", "TestLocalAccess/Promotion").
+		"TestLocalAccess/Upgrade", "TestLocalAccess/UnmarkedSync", "TestLocalAccess/Migration", "TestLocalAccess/Promotion").
 		in(replicaTests + " test/system/outage").core("a local pod loses no synced write, and cannot write to a demoted copy"),
 	whole("years", "years", "TestYears", "Upgrade Protect AddHost Migration Standby Promotion Backup Restore").
 		in("test/system/years").on("trixie").core("an encrypted database outlasts an upgrade, and the loss of all machines and keys"),
-	whole("years-from-0-4", "years TARN_FROM=0.4.0", "TestYears", "Upgrade Protect AddHost Migration Standby Promotion Backup Restore").
-		in("test/system/years").on("trixie"),
 
 	whole("join", "join", "TestJoin", "AddHost Migration Removal Standby Records LostCA").
 		in(joinTests).core("a removed node cannot write, and saved keys replace a lost CA"),
@@ -66,7 +64,7 @@ var ownPieces = []piece{
 
 	backups("backup", "Files Disks Delete Trash Clones Rollback Drain Keys RecursiveSnapshots Thick FullPool Reconcile PrivateMounts Manual ScheduleAndRetention Mistakes").
 		core("files and disks return from their backups, also after clones, rollbacks and the trash"),
-	backups("backup-content", "Browse WritesDuringTheSnapshot MappedWrites LocalBackupSkipsAFileWithoutData LongPaths SmallHolesTakeNoSpace RebindOfADisk RebindWithAnInheritedKey ResticAlone RepeatedRestore Installations Upgrade UpgradeOfAnIdleDisk UpgradeRecordsChoices Password").
+	backups("backup-content", "Browse WritesDuringTheSnapshot MappedWrites LocalBackupSkipsAFileWithoutData LongPaths SmallHolesTakeNoSpace RebindOfADisk RebindWithAnInheritedKey ResticAlone RepeatedRestore Installations Upgrade Password").
 		core("a backup equals its snapshot, and older or foreign data never wins"),
 	backups("backup-versions", "CommandsOfOtherVersions CommandsWithoutADaemon"),
 	backups("backup-local", "MappedWrites LocalBackupReadsAllFilesOnlyAfterAMappedWrite ReadCost").on("trixie"),
@@ -83,14 +81,14 @@ var ownPieces = []piece{
 	backups("backup-segments", "SegmentHistories SegmentAudit").
 		on("trixie").core("an incremental backup of a disk equals its snapshot"),
 	// On Debian 12, the history of an encrypted disk tests the fallback to images.
-	backups("backup-segments-older", "SegmentHistories SegmentsByTheManual SegmentsFallBack SegmentsAfterAForcedReceive SegmentsWithTheReleasedVersion"),
+	backups("backup-segments-older", "SegmentHistories SegmentsByTheManual SegmentsFallBack SegmentsAfterAForcedReceive"),
 	backups("backup-segments-features", "SegmentsWithFeatures").on("trixie"),
 	backups("backup-postgres", "PostgresOnNFS PostgresOnExt4 ReplaceWithKills ReadingReplacedData AReadOfTheTrashYieldsToItsRemoval AdoptAnEncryptedCloneBelowALimit"),
 	backups("backup-discard", "GrowAfterALostHost Discard").
 		core("a discarded copy keeps its writes, and a restored volume gets the size of its claim"),
 	whole("backup-hosts", "backup-hosts HOSTS=TwoHosts", "TestBackupsWithTwoHosts", "Router Standby Promotion Migration").
 		in("test/system/backup").core("backups follow the promoted copy"),
-	whole("backup-systemd", "backup-hosts HOSTS=Systemd", "TestBackupsWithSystemd", "Restore Downgrade").in("test/system/backup"),
+	whole("backup-systemd", "backup-hosts HOSTS=Systemd", "TestBackupsWithSystemd", "Restore").in("test/system/backup"),
 
 	// Only Debian 13 has NVMe's authentication, and a node that gives up a disk after a refused reconnect.
 	goTests("nvme", "nvme SCENARIOS=Life|Sanity|Backup",
@@ -124,12 +122,11 @@ var ownPieces = []piece{
 	cluster("k8s-import").only("Moves").in("cmd/kubectl-tarn").byHand().alone(),
 	cluster("k8s-import").only("Kills").in("cmd/kubectl-tarn").byHand().alone(),
 	cluster("k8s-nvme"),
-	whole("owners", "owners", "TestOwners", "Import Interruption UndoWithoutEdits Upgrade Replace Restore Adoption ForceAfterUndo Quota Move Discard").
+	whole("owners", "owners", "TestOwners", "Import Interruption UndoWithoutEdits Replace Restore Adoption ForceAfterUndo Quota Move Discard").
 		in("test/owners test/flux").needing("k8s-programs"),
 
 	long("volumes", "test/e2e", "BackupOfAllVolumes EncryptedSnapshotsAndClones EncryptedVolumesWithAMisbehavingKMS RollbackOfRekeyedVolumesWithoutDaemon "+
 		"RollbackIsFinishedAfterACrash RollbackRefusesUsersOnTheHost RollbackWithoutSpace TopFollowsEncryptedVolumesThroughTheTrash TopFollowsReusedIDs"),
-	long("older-versions", "test/e2e", "AnUpgradeReportsATargetOnTheWrongZvol EachVersionAnswersForAnotherHostsPool"),
 	long("cases", "test/cases", "EmptyNVMeVolumesAreCheapAndHaveNoStripes TheManualsFilterLetsLVMUseARawNVMeVolume OnlyDisksCanMapUserIDs OnePoolOfTwoFails"),
 	// Only Debian 13's OpenZFS replaces a device that is open.
 	long("devices", "test/cases", "APublishWaitsForTheFinalDevice ABackupWaitsForTheFinalDevice ARestoredVolmodeOutdatesTheDevice").on("trixie"),

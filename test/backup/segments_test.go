@@ -158,34 +158,6 @@ func TestSegmentAudit(t *testing.T) {
 	}
 }
 
-func TestSegmentsWithTheReleasedVersion(t *testing.T) {
-	h := newHost(t, segmentStore(t))
-	disk, other := h.create("db", "block", 6*mib, "backups=yearly=1"), h.create("other", "block", 2*mib, "backups=yearly=1")
-	h.backup("run", 2)
-	other.change()
-	content := disk.change()
-	h.backup("run", 2)
-
-	t.Log("Version 0.4.0 rewrites the receipts, prunes and verifies. It refuses to restore segments.")
-	h.daemon.Binary = released
-	h.configure("")
-	image := other.change()
-	other.wantForm("image")
-	h.wantUnchanged("db", true)
-	h.tarn("backup forget --expired --yes")
-	h.backup("verify", 2)
-	h.refuses("backup restore shop/db --as trial/", "disk.img")
-	h.wantClean()
-
-	h.daemon.Binary = ""
-	h.configure(withSegments)
-	disk.wantBackup(content)
-	other.wantBackup(image)
-	check(t, writeAt(disk.path(), 5*mib, random(9)))
-	disk.wantForm("incremental")
-	disk.wantBackup(h.content(disk.path()))
-}
-
 // lap times the backups and the restore of a new disk with 64 MiB of data. Only a thin disk gets a later backup.
 func (h *host) lap(name string, size int64, form string, times laps) {
 	const dataBytes = 64 * mib

@@ -18,17 +18,16 @@ import (
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
-// During an upgrade, a command is newer or older than the daemon. In version 0.4.0, these commands worked in no router.
+// During an upgrade, a command is newer or older than the daemon.
 func TestCommandsOfOtherVersions(t *testing.T) {
 	for _, c := range []struct {
 		name, command, daemon string
 		isInRouter            bool
 	}{
-		{"command 0.4.0", released, "", false},
-		{"command 0.5.0", withoutChoices, "", false},
-		{"daemon 0.5.0", "", withoutChoices, false},
-		{"router 0.5.0", withoutChoices, "", true},
-		{"routed daemon 0.5.0", "", withoutChoices, true},
+		{"command 0.6.0", released, "", false},
+		{"daemon 0.6.0", "", released, false},
+		{"router 0.6.0", released, "", true},
+		{"routed daemon 0.6.0", "", released, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := newHost(t, newStore(t))
@@ -44,9 +43,7 @@ func TestCommandsOfOtherVersions(t *testing.T) {
 			if !c.isInRouter {
 				data.restoreFile()
 			}
-			if c.command != released {
-				data.useFleet()
-			}
+			data.useFleet()
 			data.useTrash()
 			if c.isInRouter {
 				h.refuses("backup forget --yes "+data.id, "only a router that holds the CA")
@@ -125,7 +122,7 @@ func (c *claim) restoreFile() {
 	c.wantContent(dir+"/file", c.content(c.file()))
 }
 
-// useFleet runs the commands that make the calls of a router, which version 0.4.0 lacks.
+// useFleet runs the commands that make the calls of a router.
 func (c *claim) useFleet() {
 	// Without its daemon, a router prints the state of the hosts, and then fails.
 	text, err := c.try("status --json")

@@ -97,14 +97,7 @@ func TestEveryCommandOfTheGuideHasATest(t *testing.T) {
 }
 
 func TestEveryCommandOfTheUpgradeHasATest(t *testing.T) {
-	untested := commands(t, upgrade)
-	for _, call := range regexp.MustCompile(`\bfollow\([\w.]+, "(.+?)"`).FindAllStringSubmatch(read(t, "../system/failover/upgrade_test.go"), -1) {
-		delete(untested, call[1])
-	}
-	for _, call := range regexp.MustCompile(`"upgrade\.md#(.+?)"`).FindAllStringSubmatch(read(t, "../system/years/years_test.go"), -1) {
-		delete(untested, call[1])
-	}
-	wantTested(t, upgrade, "upgradePage", untested)
+	wantTested(t, upgrade, "upgradePage", commands(t, upgrade))
 }
 
 func TestEveryCommandForManyHostsHasATest(t *testing.T) {

@@ -11,11 +11,11 @@ apt install -y /root/tarn.deb </dev/null
 cp -a /etc/tarn /root/packaged
 SCRIPT
   ssh storage-1 nft delete table inet tarn
-  ssh storage-1 ctr -n k8s.io images import - <tarn-0.3.0.oci.tar >&2
-  helm install tarn ./tarn-0.3.0.tgz --namespace tarn --create-namespace --wait --timeout 15m \
+  ssh storage-1 ctr -n k8s.io images import - <tarn-0.6.0.oci.tar >&2
+  helm install tarn ./tarn-0.6.0.tgz --namespace tarn --create-namespace --wait --timeout 15m \
     --set controller.nodeName=storage-1,nodeNetworks=192.0.2.0/24,snapshots=false \
     --set 'pools[0].name=tank,pools[0].parent=tank/csi,pools[0].addresses=192.0.2.10' >&2
-  rm tarn-0.3.0.*
+  rm tarn-0.6.0.*
   wait $!
 }
 

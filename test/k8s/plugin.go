@@ -2,24 +2,21 @@ package main
 
 import "context"
 
-// versionBeforeThePlugin is built from its own commit.
-const versionBeforeThePlugin = "0.4.0"
-
 func (c *cluster) pluginStep(title string) act { return c.shellStep("plugin.sh", title) }
 
 // operatesOneHost uses the plugin with the single-host chart, before and after its upgrade.
 func (c *cluster) operatesOneHost(ctx context.Context) error {
 	return c.acts(ctx,
 		act{"kube-scheduler", c.startScheduler},
-		c.release(versionBeforeThePlugin),
+		c.release(releasedVersion),
 		act{"images of the sidecars and restic", c.writeResticImage},
 		act{"the second host boots", c.createOutsideHost},
 		act{"the storage host joins", func(ctx context.Context) (string, error) { return c.startNode(ctx, nodeName) }},
 		c.pluginStep("prepare the machines"),
 		act{"a proxy for the routers' Service", c.startProxy},
 		act{"an S3 server and the chart's values", c.startS3},
-		c.pluginStep("install the older version"),
-		c.pluginStep("the older version runs what it has"),
+		c.pluginStep("install the released version"),
+		c.pluginStep("the plugin works with the released version"),
 		c.pluginStep("a user without the right to exec"),
 		c.release(firstVersion),
 		c.sectionOf(upgradePage, "Upgrade a cluster"),

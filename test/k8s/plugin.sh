@@ -19,7 +19,7 @@ runs() {
 }
 scheduled-snapshot() { kubectl tarn snapshots "$1" -o wide | grep -o -m 1 ' tarn-auto\S*' | xargs; }
 
-install-the-older-version() {
+install-the-released-version() {
   {
     ssh storage-2 install /dev/stdin /usr/local/bin/restic <"$BACKUP_TOOLS/restic"
     ssh storage-2 install -m 600 /dev/stdin /root/offsite.env <offsite.env
@@ -33,26 +33,26 @@ echo 'backup: {targets: [{name: offsite, repository: "s3:http://10.99.0.1:9000/b
 SCRIPT
   } >&2 &
   ssh storage-1 nft delete table inet tarn
-  ssh storage-1 ctr -n k8s.io images import - <tarn-0.4.0.oci.tar >&2
+  ssh storage-1 ctr -n k8s.io images import - <tarn-0.6.0.oci.tar >&2
   kubectl create namespace tarn >&2
   kubectl -n tarn create secret generic offsite --from-env-file=offsite.env >&2
-  helm install tarn ./tarn-0.4.0.tgz --namespace tarn --wait --timeout 15m -f backup-values.yaml \
+  helm install tarn ./tarn-0.6.0.tgz --namespace tarn --wait --timeout 15m -f backup-values.yaml \
     --set controller.nodeName=storage-1,nodeNetworks=192.0.2.0/24,snapshots=false \
     --set 'pools[0].name=tank,pools[0].parent=tank/csi,pools[0].addresses=192.0.2.10' >&2
-  rm tarn-0.4.0.*
+  rm tarn-0.6.0.*
   for pool in tank vault; do class "$pool" "protocol: nfs, pool: $pool, keepDeleted: 1d"; done | apply
   claim inside tank | apply
   runs 'echo inside >/data/v/may.txt' v=inside
   wait $!
 }
 
-the-older-version-runs-what-it-has() {
+the-plugin-works-with-the-released-version() {
   shows default/inside volumes
   shows ready backup init
   shows offsite protect inside --snapshots yearly=2 --backup offsite --backups last=5,yearly=2
   shows default/inside backup run inside
-  refuses 'newer|upgrade' status
-  refuses 'newer|upgrade' files list inside
+  eventually shows 'tank .* ONLINE' status
+  shows may.txt files list inside
 }
 
 a-user-without-the-right-to-exec() {

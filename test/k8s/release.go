@@ -11,7 +11,7 @@ import (
 const firstVersion, nextVersion = "1.0.0", "1.0.1"
 
 // releasedVersion is built from its own commit.
-const releasedVersion = "0.3.0"
+const releasedVersion = "0.6.0"
 
 // release returns a step that replaces the image archive and the chart archive in the user's directory.
 func (c *cluster) release(version string) act {

@@ -7,9 +7,6 @@ import (
 	"strings"
 )
 
-// UnnumberedTarn is version 0.6.0, the last whose publications have no numbers. The Makefile builds it.
-const UnnumberedTarn = "bin/tarn-0.6.0"
-
 // UseMore starts writers on a new NFS volume and a new disk. Their publications must have numbers, or must lack them.
 func (m *Workload) UseMore(suffix string, wantNumbers bool) {
 	m.T.Helper()

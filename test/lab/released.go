@@ -4,11 +4,11 @@ package lab
 
 import "strings"
 
-// PreviousTarn is version 0.3.0, which the Makefile builds.
-const PreviousTarn = "bin/tarn-0.3.0"
+// ReleasedTarn is version 0.6.0, whose publications have no numbers. The Makefile builds it.
+const ReleasedTarn = "bin/tarn-0.6.0"
 
-// InstallReleasedTarn is like InstallTarn, for version 0.3.0.
-var InstallReleasedTarn = strings.Replace(InstallTarn, "build/failover/", "build/failover-0.3.0/", 1)
+// InstallReleasedTarn is like InstallTarn, for version 0.6.0.
+var InstallReleasedTarn = strings.Replace(InstallTarn, "build/failover/", "build/failover-0.6.0/", 1)
 
 // JoinReleasedRouter is a script that gives a host the Secrets of a router with shared certificates.
 const JoinReleasedRouter = `{ echo data:; for file in /mnt/setup/{certs/host/*,master.key}; do echo "  ${file##*/}: $(base64 -w 0 $file)"; done; } | tarn join --router`

@@ -37,10 +37,6 @@ type app struct {
 	t               *testing.T
 	tool, namespace string
 	claims          map[string]*claim
-	// program is the plugin's file in bin.
-	program string
-	// hasLostManagers is true once version 0.5.0 has replaced the claims. A tool then cannot know all its labels.
-	hasLostManagers bool
 	// version is that of the chart, and the claims' size in GiB. A label has it too, and another one has it in its name.
 	version int
 }
@@ -48,7 +44,7 @@ type app struct {
 func (s *site) newApp(t *testing.T, tool string, claims map[string]*claim) *app {
 	namespace := strings.ToLower(strings.NewReplacer("TestOwners/", "", "/", "-").Replace(t.Name()))
 	s.kubectl(t, "create", "namespace", namespace)
-	return &app{site: s, t: t, tool: tool, namespace: namespace, claims: claims, program: "kubectl-tarn", version: 1}
+	return &app{site: s, t: t, tool: tool, namespace: namespace, claims: claims, version: 1}
 }
 
 // templatedClaim is deployed as the template of a StatefulSet.
@@ -120,7 +116,7 @@ func (a *app) deploysAsBefore() {
 	for _, name := range a.names() {
 		got := a.field(name, "{.spec.resources.requests.storage} {.metadata.labels}")
 		isNew := strings.HasPrefix(got, fmt.Sprintf("%dGi ", a.version)) && strings.Contains(got, fmt.Sprintf(`"version":"v%d"`, a.version))
-		if hasOldLabel := strings.Count(got, "only-in-") > 1 && !a.hasLostManagers; name != templatedClaim && (!isNew || hasOldLabel) {
+		if hasOldLabel := strings.Count(got, "only-in-") > 1; name != templatedClaim && (!isNew || hasOldLabel) {
 			a.t.Errorf("claim %s is not that of version %d: %s", name, a.version, got)
 		}
 	}
@@ -129,7 +125,7 @@ func (a *app) deploysAsBefore() {
 // tryPlugin runs `kubectl tarn` for the namespace, as the operator.
 func (a *app) tryPlugin(line string, env ...string) (string, error) {
 	env = slices.Concat(env, a.as("operator"), []string{"PATH=" + a.dir, "TARN_CONFIG=" + a.path("router.yaml")})
-	return output(a.t, env, "", built(a.program), append(strings.Fields(line), "--namespace="+a.namespace)...)
+	return output(a.t, env, "", built("kubectl-tarn"), append(strings.Fields(line), "--namespace="+a.namespace)...)
 }
 
 func (a *app) plugin(line string) string {

@@ -110,28 +110,6 @@ func interruptImport(t *testing.T, s *site, tool string) {
 	a.deploysAsBefore()
 }
 
-// Version 0.5.0 has imported four claims. The present plugin finishes one, returns one, and repairs the two others.
-func continueReleasedImports(t *testing.T, s *site, tool string) {
-	a := s.newOldApp(t, tool, map[string]*claim{"open": {class: "old"}, "finished": {class: "old"}, "undone": {class: "old"}, "returned": {class: "old", fields: volSyncSource}})
-	a.program, a.hasLostManagers = "kubectl-tarn-0.5.0", true
-	a.plugin(importLine)
-	a.plugin("import finished --finish")
-	a.plugin("import undone --undo")
-	a.program = "kubectl-tarn"
-	a.claims["open"].class, a.claims["finished"].class = "tarn", "tarn"
-	if tool == "flux-force" { // a failed attempt makes Flux the manager of volumeName
-		only := *a
-		only.claims = map[string]*claim{"finished": a.claims["finished"]}
-		if err := tools["flux"](&only); err == nil {
-			t.Fatal("Flux has accepted a claim from version 0.5.0")
-		}
-	}
-	a.plugin("import undone --undo")
-	a.plugin("import open --finish")
-	a.plugin("import finished")
-	a.move("import returned --undo")
-}
-
 func undoWithoutEdits(t *testing.T, s *site, tool string) {
 	a := s.newOldApp(t, tool, plainClaim())
 	a.plugin(importLine)

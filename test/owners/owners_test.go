@@ -18,7 +18,6 @@ func TestOwners(t *testing.T) {
 		{"Import", importAndUndo, all},
 		{"Interruption", interruptImport, []string{"kubectl", "flux-force", "helm4"}},
 		{"UndoWithoutEdits", undoWithoutEdits, []string{"flux-force", "helm4"}},
-		{"Upgrade", continueReleasedImports, []string{"kubectl", "flux-force", "helm4"}},
 		{"Replace", replaceAndUndo, all},
 		{"Restore", restoreAfterALoss, all},
 		{"Adoption", adoptACopy, []string{"kubectl", "flux-force"}},

@@ -8,12 +8,14 @@ import (
 	"github.com/tarn-csi/tarn/test/lab"
 )
 
-// TestFailoverWithUpgrade sets a cluster up with Tarn 0.3.0, and follows the page on upgrades while a node
-// writes. The standby's copy is damaged before, as a power loss could do in that version.
+// joinDisks gives a new pair one DRBD resource for all disks, because the setup keeps the layout that it finds.
+const joinDisks = "mkdir -p /etc/drbd.d; echo '# meta-disk' >/etc/drbd.d/tarn-tank.res\n"
+
+// TestFailoverWithUpgrade upgrades a pair from 0.6.0 while a node writes. The pair has the layout and the
+// certificates of the first version with failover.
 func TestFailoverWithUpgrade(t *testing.T) {
 	c := &cluster{lab.NewFailoverCluster(t, lab.DisksPerHost)}
-	c.Installer = lab.InstallReleasedTarn
-	follow := func(g *lab.Guest, section string, n int) { c.Follow(g, "upgrade.md#"+section, n) }
+	c.Installer = joinDisks + lab.InstallReleasedTarn
 	c.PlayScenarios(func() {
 		c.SetUpWithSharedCertificates()
 		c.Node.Write(lab.ConfigFile, "mode: node", "nodeName: node-1", "portalHints: "+lab.HostsOfTank, "directory: {servers: "+lab.HostsOfTank+"}")
@@ -23,31 +25,25 @@ func TestFailoverWithUpgrade(t *testing.T) {
 	},
 		lab.NewScenario("Packages", func() {
 			active := c.Storage
-			c.damageStandby()
 			c.HoldingLock(func() {
-				follow(c.Standby, "turn-off-the-caches-and-verify", 0)
-				c.Standby.Sh("tarn ha status 2>&1 | grep 'warning.*cannot report'")
-				follow(active, "turn-off-the-caches-and-verify", 0)
-				follow(active, "protect-the-attached-disks", 0)
-				follow(active, "turn-off-the-caches-and-verify", 1)
-				c.Soon(active, "tarn ha status 2>&1 | grep 'has repaired a copy'")
-				c.Follow(active, "verify-the-copies", 0)
-				c.Soon(active, "tarn ha status &>/run/status; ! grep 'has repaired a copy' /run/status")
+				for _, g := range []*lab.Guest{c.Standby, active} {
+					c.UpgradePackage(g)
+					c.Settle(g)
+				}
 			})
-			c.OnEach("[ $(cat /sys/block/vd[ab]/cache_type | grep -c through) = 2 ]; drbdsetup show tank | grep 'max-buffers.*32768'", c.First, c.Second)
+			c.OnEach("drbdsetup show tank | grep 'volume 1'", c.First, c.Second)
 			if c.Storage != active {
-				c.T.Fatal("the pool has moved before its verification")
+				c.T.Fatal("the upgrade has moved the pool")
 			}
-			c.ReadBothCopies()
 		}),
 		lab.NewScenario("Joined", func() { c.unitStops("stop pacemaker") }),
 		lab.NewScenario("Split", func() {
 			c.EventuallyRefuses(c.Storage, "tarn ha setup --split-disks --yes", "cannot split")
 			c.HoldingLock(func() {
-				follow(c.First, "split-the-disks", 0)
-				follow(c.First, "split-the-disks", 1)
-				follow(c.Second, "split-the-disks", 1)
-				follow(c.First, "split-the-disks", 2)
+				c.Follow(c.First, "split-the-disks", 0)
+				c.Follow(c.First, "split-the-disks", 1)
+				c.Follow(c.Second, "split-the-disks", 1)
+				c.Follow(c.First, "split-the-disks", 2)
 			})
 			c.OnEach("drbdsetup status tank-1; tarn check", c.First, c.Second)
 		}),

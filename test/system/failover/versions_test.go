@@ -4,7 +4,6 @@ package failover
 
 import (
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/tarn-csi/tarn/test/lab"
@@ -13,7 +12,7 @@ import (
 // TestFailoverWithTwoVersions upgrades a pair from 0.6.0, one host at a time, and cuts the active host's power between the steps.
 func TestFailoverWithTwoVersions(t *testing.T) {
 	c := &cluster{lab.NewFailoverCluster(t, 0)}
-	c.Installer = strings.Replace(lab.InstallTarn, "build/failover/", "build/failover-0.6.0/", 1)
+	c.Installer = lab.InstallReleasedTarn
 	for _, host := range []*lab.Guest{c.First, c.Second} {
 		host.Flags = append(host.Flags, "--shared-disk", filepath.Join(c.Dir, "pool.img")+":2G")
 	}

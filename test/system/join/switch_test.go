@@ -10,7 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/test/lab"
 )
 
-// switching is a host with a standby, a node and a router, which start with version 0.3.0 and shared certificates.
+// switching is a host with a standby, a node and a router, which start with version 0.6.0 and shared certificates.
 // The router runs on the node, and its restart with other settings stands in for an upgrade of the chart.
 type switching struct{ *lab.ReplicaCluster }
 
@@ -82,7 +82,7 @@ func (c switching) keepsWorking(step func()) {
 }
 
 func (c switching) upgrade() {
-	for _, g := range []*lab.Guest{c.Second, c.First, c.Node} {
+	for _, g := range []*lab.Guest{c.Node, c.Second, c.First} {
 		c.UpgradePackage(g)
 	}
 	c.Node.Sh("systemctl restart router")

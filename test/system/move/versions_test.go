@@ -30,10 +30,10 @@ func TestMoveBetweenVersions(t *testing.T) {
 		c.Storage.Sh("zpool destroy left; sed -i -E '/left|right/d' " + lab.ConfigFile)
 		lab.PrepareHost(c.Standby)
 		c.Standby.Sh("blockdev --rereadpt /dev/vda; sed -i -E '/left|right/d' " + lab.ConfigFile)
-		lab.StartProgram(c.Storage, lab.UnnumberedTarn)
-		lab.StartProgram(c.Standby, lab.UnnumberedTarn)
+		lab.StartProgram(c.Storage, lab.ReleasedTarn)
+		lab.StartProgram(c.Standby, lab.ReleasedTarn)
 		c.PrepareNode()
-		lab.StartProgram(c.Node, lab.UnnumberedTarn, strings.Fields(lab.FollowingNode)...)
+		lab.StartProgram(c.Node, lab.ReleasedTarn, strings.Fields(lab.FollowingNode)...)
 		lab.WaitReady(t, c.Storage, "")
 		c.Volumes = []lab.UsedVolume{c.Use(c.Storage, "tank", "nfs", "nfs"), c.Use(c.Storage, "tank", "block", "block")}
 		c.Identity = c.MountsAndDisks()
@@ -50,7 +50,7 @@ func TestMoveBetweenVersions(t *testing.T) {
 			c.RepeatCalls()
 		}),
 		lab.NewScenario("ToTheNewerHost", func() {
-			move(lab.UnnumberedTarn)
+			move(lab.ReleasedTarn)
 			c.RepeatCalls()
 		}),
 		lab.NewScenario("BothHosts", func() {

@@ -4,7 +4,6 @@ package paths
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/tarn-csi/tarn/test/lab"
@@ -33,7 +32,6 @@ func TestRebootWithNVMe(t *testing.T) {
 		c.Storage.Sh("zpool set multihost=off tank")
 		serve()
 		c.PrepareNode()
-		olderNodeRefusesNVMe(c)
 		c.StartNode(lab.DirectNode + " --protocols nvme --iscsi-outage " + lab.Outage.String())
 		for i := range volumes {
 			kind := []string{"ext4", "block"}[i%2]
@@ -52,15 +50,4 @@ func TestRebootWithNVMe(t *testing.T) {
 			fmt.Printf("reboot: %d records verified, none lost, no I/O error, no remount\n", c.Records)
 		}),
 	)
-}
-
-// olderNodeRefusesNVMe expects the message with which version 0.3.0 refuses an NVMe volume.
-func olderNodeRefusesNVMe(c *lab.Cluster) {
-	lab.StartProgram(c.Node, lab.PreviousTarn, strings.Fields(lab.DirectNode)...)
-	v := c.Create("refused", "nvme")
-	method, request := v.Stage()
-	c.Node.Sh("mkdir -p /mnt/refused/staging")
-	c.EventuallyRefuses(c.Node, "bin/csi-call "+method+" "+lab.Quote(request), `key "protocol" of the publish context has the invalid value "nvme"`)
-	c.Remove(v)
-	lab.StopDaemon(c.Node, "TERM")
 }

@@ -12,7 +12,6 @@ import (
 )
 
 const (
-	olderTarn    = "bin/tarn-0.4.0"
 	nodeEndpoint = "unix:///run/node/csi.sock"
 	localPage    = "local-access.md#"
 )
@@ -28,8 +27,8 @@ type localPods struct {
 func TestLocalAccess(t *testing.T) {
 	c := &localPods{ReplicaCluster: lab.NewReplicaCluster(t)}
 	c.PlayScenarios(c.setUp,
-		lab.NewScenario("OlderNode", c.olderNode),
-		lab.NewScenario("OlderController", c.olderController),
+		lab.NewScenario("Upgrade", c.upgrade),
+		lab.NewScenario("UnmarkedSync", c.unmarkedSync),
 		lab.NewScenario("Migration", c.migration),
 		lab.NewScenario("Promotion", c.promotion),
 	)
@@ -43,8 +42,9 @@ func (c *localPods) setUp() {
 	c.First.Sh("hack/vm/services start iscsi; mkdir /run/node")
 	for _, g := range []*lab.Guest{c.Second, c.First} {
 		c.Configure(g, fmt.Sprintf("replication: {hosts: [%s, %s], standby: {host: %[2]s, interval: 1h}}", lab.StorageAddress, lab.SecondAddress))
-		lab.StartDaemon(g)
 	}
+	lab.StartDaemon(c.Second)
+	lab.StartProgram(c.First, lab.ReleasedTarn)
 	lab.WaitReady(c.T, c.First, "")
 	c.volumes = []*lab.Volume{c.Create("pvc-1", "iscsi"), c.Create("pvc-2", "nfs")}
 	c.Follow(c.First, localPage+"existing-volumes", 0)
@@ -57,12 +57,6 @@ func (c *localPods) startNode(program string) {
 	c.First.Start("bash", "-c", `echo $$ >/run/node/pid; exec "$@"`, "-", program, "serve", "--mode=node", "--endpoint", nodeEndpoint,
 		"--node-name=node-1", "--node-address", lab.StorageAddress, "--node-key-file=/mnt/setup/node.key")
 	lab.WaitReady(c.T, c.First, nodeEndpoint)
-}
-
-func (c *localPods) startController(program string) {
-	lab.StopDaemon(c.First, "TERM")
-	lab.StartProgram(c.First, program)
-	lab.WaitReady(c.T, c.First, "")
 }
 
 // attach stages the volumes, and checks the sources of their mounts and the disk's value of sync.
@@ -107,18 +101,20 @@ func (c *localPods) visit(sources, sync string) {
 	c.detach()
 }
 
-func (c *localPods) olderNode() {
-	c.startNode(olderTarn)
-	c.visit(overNetwork, "always")
-	c.startNode("bin/tarn")
+func (c *localPods) upgrade() {
+	for _, program := range []string{lab.ReleasedTarn, "bin/tarn"} {
+		c.startNode(program)
+		c.visit(direct, "standard")
+	}
+	lab.StopDaemon(c.First, "TERM")
+	lab.StartDaemon(c.First)
+	lab.WaitReady(c.T, c.First, "")
 	c.visit(direct, "standard")
 }
 
-func (c *localPods) olderController() {
-	c.startController(olderTarn)
-	c.visit(overNetwork, "always")
-	c.startController("bin/tarn")
-	c.visit(direct, "always") // the older version has not marked it
+func (c *localPods) unmarkedSync() {
+	c.First.Sh("zfs set sync=always tank/csi/pvc-1; zfs inherit tarn:sync tank/csi/pvc-1")
+	c.visit(direct, "always")
 	c.Follow(c.First, localPage+"disks-and-sync", 0)
 	c.attach(direct, "standard")
 }
@@ -128,7 +124,7 @@ func (c *localPods) migration() {
 		c.First.Start("bash", "-c", "cd /mnt/"+v.Name+"/data; touch started; exec tail -f log")
 		c.Eventually(c.First, "ls /mnt/"+v.Name+"/data/started")
 	}
-	c.T.Log(c.First.Sh("tarn volumes; tarn describe tank/pvc-1; " + olderTarn + " volumes; ! tarn unpublish tank/pvc-1 node-1 2>&1"))
+	c.T.Log(c.First.Sh("tarn volumes; tarn describe tank/pvc-1; " + lab.ReleasedTarn + " volumes; ! tarn unpublish tank/pvc-1 node-1 2>&1"))
 	c.Refuses(c.First, c.Migration(), "cannot follow", "tank/pvc-1 by tail (PID", "tank/pvc-2 by tail (PID")
 }
 

@@ -12,9 +12,6 @@ import (
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 )
 
-// releasedTarn is version 0.2.0, which `make migrate` builds.
-const releasedTarn = "bin/tarn-0.2.0"
-
 // migrations adds the scenarios of TestMigrate to the machines.
 type migrations struct{ *lab.ReplicaCluster }
 
@@ -35,15 +32,15 @@ func TestMigrate(t *testing.T) {
 func (c *migrations) setUp() {
 	c.PrepareHosts()
 	c.Configure(c.First)
-	program, flags := releasedTarn, lab.FollowingNode
-	if lab.DiskProtocol == "nvme" { // the released version lacks it
-		program, flags = "bin/tarn", flags+" --protocols "+realdaemon.AllProtocols
+	flags := lab.FollowingNode
+	if lab.DiskProtocol == "nvme" {
+		flags += " --protocols " + realdaemon.AllProtocols
 	}
-	lab.StartProgram(c.First, program)
+	lab.StartProgram(c.First, lab.ReleasedTarn)
 	lab.StartDaemon(c.Second)
 	c.PrepareNode()
 	c.StartMultipath()
-	lab.StartProgram(c.Node, program, strings.Fields(flags)...)
+	lab.StartProgram(c.Node, lab.ReleasedTarn, strings.Fields(flags)...)
 	lab.WaitReady(c.T, c.First, "")
 	c.UseCopiedVolumes()
 	c.Restart(c.First, c.SharedPageLines("replication", 0)...)
@@ -82,7 +79,6 @@ func (c *migrations) interruptions() {
 	c.Eventually(c.Storage, "grep 'this copy is demoted' /run/migration")
 	c.Storage.Kill()
 	c.BootAgain(c.Storage)
-	c.Refuses(c.Storage, releasedTarn+" volumes --mode controller --address 192.0.2.1 --pool tank="+c.ZpoolOf(c.Storage)+"/csi", "standby of")
 	lab.StartDaemon(c.Storage)
 	c.Refuses(c.Standby, "tarn pool promote tank --yes", "is handing pool tank over")
 	c.Eventually(c.Storage, "tarn pool status | grep 'the handover is not confirmed'")

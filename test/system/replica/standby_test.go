@@ -37,7 +37,6 @@ func TestStandby(t *testing.T) {
 	},
 		lab.NewScenario("Upgrade", c.upgrade),
 		lab.NewScenario("Vanished", c.vanished),
-		lab.NewScenario("Downgrade", c.downgrade),
 		lab.NewScenario("Damaged", c.damaged),
 		lab.NewScenario("NewDisks", c.newDisks),
 		lab.NewScenario("Reinstalled", c.reinstalled),
@@ -73,8 +72,8 @@ const (
 
 // upgrade runs rounds with each pair of versions.
 func (c *repairs) upgrade() {
-	c.serve(c.Second, lab.PreviousTarn, "vault")
-	c.serve(c.First, lab.PreviousTarn, "tank")
+	c.serve(c.Second, lab.ReleasedTarn, "vault")
+	c.serve(c.First, lab.ReleasedTarn, "tank")
 	lab.WaitReady(c.T, c.First, "")
 	c.Create("pvc-1", "nfs")
 	c.Create("pvc-2", "nfs")
@@ -84,7 +83,7 @@ func (c *repairs) upgrade() {
 	c.withoutFullStream(func() {
 		c.switchTo(c.First, "bin/tarn")
 		c.First.Sh(changeAndSync)
-		c.switchTo(c.First, lab.PreviousTarn)
+		c.switchTo(c.First, lab.ReleasedTarn)
 		c.switchTo(c.Second, "bin/tarn")
 		c.Remove(early)
 		c.First.Sh(changeAndSync)
@@ -92,7 +91,7 @@ func (c *repairs) upgrade() {
 		c.Remove(late)
 		c.First.Sh(changeAndSync)
 	})
-	c.Second.Sh("zfs list | grep tombstones/early; ! zfs list | grep late >&2")
+	c.Second.Sh("! zfs list | grep -E 'early|late' >&2")
 	c.OnEach(hasNoProblem, c.First, c.Second)
 }
 
@@ -122,22 +121,6 @@ func (c *repairs) vanished() {
 	c.wantData(c.First, "/tank/csi")
 	c.withoutFullStream(func() { c.First.Sh(changeAndSync) })
 	c.OnEach(hasNoProblem, c.First, c.Second)
-}
-
-// downgrade checks the warning of docs/upgrade.md that version 0.3.0 destroys a vanished volume.
-func (c *repairs) downgrade() {
-	c.Create("lost", "nfs")
-	c.unpublish(c.First, "lost")
-	c.First.Sh("tarn pool sync tank; zfs destroy -r tank/csi/lost; tarn pool sync tank")
-	c.Second.Sh("zfs list vault/csi/lost")
-	c.withoutFullStream(func() {
-		for _, program := range []string{lab.PreviousTarn, "bin/tarn"} {
-			c.switchTo(c.Second, program)
-			c.switchTo(c.First, program)
-			c.First.Sh(changeAndSync)
-			c.Second.Sh("! zfs list | grep lost >&2")
-		}
-	})
 }
 
 func (c *repairs) damaged() {

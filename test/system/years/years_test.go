@@ -4,7 +4,6 @@
 package years
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -29,18 +28,11 @@ type years struct {
 	disk lab.UsedVolume
 	// saved holds the transactions from before the last round or backup.
 	saved history
-	// from is the released version that is installed first.
-	from string
 }
 
-// TestYears follows one installation from a released version to its restore after the loss of all machines.
-// TARN_FROM selects that version.
+// TestYears follows one installation from version 0.6.0 to its restore after the loss of all machines.
 func TestYears(t *testing.T) {
-	from := cmp.Or(os.Getenv("TARN_FROM"), "0.3.0")
-	if known := []string{"0.3.0", "0.4.0"}; !slices.Contains(known, from) {
-		t.Fatalf("TARN_FROM is %q: use one of %q", from, known)
-	}
-	y := &years{ReplicaCluster: lab.NewReplicaCluster(t), from: from}
+	y := &years{ReplicaCluster: lab.NewReplicaCluster(t)}
 	y.AdaptNames("worker-1", y.Node.Name, "big/", "vault/", "https://s3.example.com", "http://"+bucketServer,
 		"kubectl tarn ", "tarn ", "backup run -A", "backup run", "backup list -A", "backup list", "backup restore -A", "backup restore --all")
 	y.PlayScenarios(y.installReleased,
@@ -66,7 +58,7 @@ func (y *years) underLoad(step func()) {
 
 func (y *years) installReleased() {
 	y.EmptyRoot = y.Node.Cached("systemd-root")
-	y.Installer = strings.Replace(lab.InstallTarn, "build/failover/", "build/failover-"+y.from+"/", 1)
+	y.Installer = lab.InstallReleasedTarn
 	y.Node.Flags = append(y.Node.Flags, "--share", y.Node.Cached("postgres"))
 	for _, g := range y.Guests() {
 		g.ShareBackupTools()
@@ -127,11 +119,8 @@ func (y *years) startDatabase(promised history) history {
 }
 
 func (y *years) upgrade() {
-	y.UpgradePackage(y.First)
 	y.UpgradePackage(y.Node)
-	if y.from == "0.3.0" { // later versions have set the property at the attachment
-		y.Follow(y.First, "upgrade.md#protect-the-attached-disks", 0)
-	}
+	y.UpgradePackage(y.First)
 	y.First.Sh("zfs get -Ho value sync tank/csi/encrypted | grep -x always")
 	y.Installer = lab.InstallTarn
 }
