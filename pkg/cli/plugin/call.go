@@ -112,7 +112,7 @@ func (c *call) pass(ctx context.Context) error {
 	s := podexec.Streams{Out: os.Stdout}
 	canAsk := c.cmd.Flags().Lookup("yes") != nil && c.path != "backup restore" // the plugin itself asks about a replacement
 	confirms := canAsk && !c.isOn("yes") && !c.isOn("dry-run")
-	if confirms || c.target.IsOld && c.path == "top" && install.TerminalOf(os.Stdout) != nil {
+	if confirms {
 		s.In = os.Stdin
 	}
 	return c.runTarn(ctx, s)

@@ -41,28 +41,12 @@ func (c *call) newPlan() *apply.Plan {
 	return &apply.Plan{Client: c.kube, Driver: c.installation.Driver, OnlyVolumes: c.isOn("pv-only"), Note: c.note}
 }
 
-// runAndPrint drops the claims for --pv-only itself, because an older Tarn lacks that flag.
+// runAndPrint leaves --pv-only to Tarn. With --apply, the plugin needs the claims' manifests for its checks.
 func (c *call) runAndPrint(ctx context.Context) error {
-	printsManifests := !c.isOn("dry-run") && !c.wantsData()
-	if !c.isOn("pv-only") || !printsManifests {
-		return c.pass(ctx)
+	if c.isOn("pv-only") {
+		c.added = append(c.added, "--pv-only")
 	}
-	var manifests bytes.Buffer
-	result := c.runTarn(ctx, podexec.Streams{Out: &manifests})
-	if !hasFinished(result) {
-		return result
-	}
-	volumes, rules, err := apply.DropClaims(manifests.Bytes(), c.installation.Driver)
-	if err == nil {
-		_, err = fmt.Fprint(os.Stdout, volumes)
-	}
-	if err != nil {
-		return errors.Join(err, result)
-	}
-	for _, rule := range rules {
-		c.note(rule)
-	}
-	return result
+	return c.pass(ctx)
 }
 
 // runAndApply also creates the claims of a restore in which only some volumes have succeeded.

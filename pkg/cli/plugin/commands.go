@@ -30,9 +30,6 @@ const (
 	live trait = 1 << iota
 	// inspects marks the commands that may run in a guessed installation.
 	inspects
-	// inOldRouter and needsRemote describe Tarn 0.4.0: its router has the command, or it lacks the command.
-	inOldRouter
-	needsRemote
 	inTrash
 	// offline commands run on the user's computer alone.
 	offline
@@ -62,42 +59,42 @@ const (
 )
 
 var commands = []command{
-	{path: "status", passed: formats, traits: inspects | needsRemote, run: (*call).status},
-	{path: "describe", operands: "CLAIM", passed: "decision" + formats, traits: live | inspects | needsRemote, run: (*call).describe},
-	{path: "ui", own: "port no-browser", traits: needsRemote, run: (*call).serveUI},
-	{path: "volumes", passed: "node/published problems sort/volumes pv-yaml storage-class/volumes" + formats, scope: currentNamespace, traits: inspects | inOldRouter},
-	{path: "top", passed: "count interval sort/top" + formats, scope: currentNamespace, traits: inspects | inOldRouter},
+	{path: "status", passed: formats, traits: inspects, run: (*call).status},
+	{path: "describe", operands: "CLAIM", passed: "decision" + formats, traits: live | inspects, run: (*call).describe},
+	{path: "ui", own: "port no-browser", run: (*call).serveUI},
+	{path: "volumes", passed: "node/published problems sort/volumes pv-yaml storage-class/volumes" + formats, scope: currentNamespace, traits: inspects},
+	{path: "top", passed: "count interval sort/top" + formats, scope: currentNamespace, traits: inspects},
 	{path: "snapshots", operands: "[CLAIM]", passed: "sort/snapshots" + formats, scope: currentNamespace, traits: live | inspects},
-	{path: "snapshots create", operands: "[CLAIM...]", passed: "name/snapshot keep/snapshot" + formats, scope: oneNamespace, traits: live | needsRemote},
+	{path: "snapshots create", operands: "[CLAIM...]", passed: "name/snapshot keep/snapshot" + formats, scope: oneNamespace, traits: live},
 	{path: "rollback", operands: "CLAIM SNAPSHOT", passed: "destroy-newer dry-run storage-class/blocked yes" + formats, traits: live},
 	{path: "clone", operands: "CLAIM SNAPSHOT", passed: "as/clone full storage-class", own: "apply pv-only", traits: live, run: (*call).clone},
 	{path: "protect", operands: "[CLAIM...]", passed: "all snapshots backup backups rebind local-access yes" + formats, scope: givenNamespace, traits: live},
-	{path: "import", operands: "[CLAIM...]", passed: "host/import", own: "from-class storage-class/import dry-run leave-snapshots undo finish", scope: givenNamespace, traits: needsRemote, run: (*call).importClaims},
+	{path: "import", operands: "[CLAIM...]", passed: "host/import", own: "from-class storage-class/import dry-run leave-snapshots undo finish", scope: givenNamespace, run: (*call).importClaims},
 	{path: "backup password", traits: offline, run: (*call).printPassword},
 	{path: "backup init", passed: "target host accept" + formats},
 	{path: "backup run", operands: "[CLAIM...]", passed: "target host" + formats, scope: givenNamespace, traits: live},
 	{path: "backup list", operands: "[CLAIM...]", passed: repository + formats, scope: currentNamespace, traits: inspects},
 	{path: "backup restore", operands: "[CLAIM...]", passed: "all as/restore at cancel dry-run from/restore incomplete plaintext/restore replace salvage storage-class to-kms to-pool undo/restore yes" + repository + formats,
 		own: "apply detach path pv-only to", scope: givenNamespace, run: (*call).restore},
-	{path: "backup discard", operands: "CLAIM", own: "dry-run yes", traits: needsRemote | destroys, run: (*call).discard},
+	{path: "backup discard", operands: "CLAIM", own: "dry-run yes", traits: destroys, run: (*call).discard},
 	{path: "backup verify", operands: "[CLAIM...]", passed: "subset" + repository + formats, scope: optionalNamespace},
 	{path: "backup forget", operands: "[CLAIM...]", passed: "before damaged dry-run expired yes" + repository + formats, scope: givenNamespace, traits: destroys},
-	{path: "files list", operands: "CLAIM [PATH]", passed: "name recursive" + fileSource + formats, traits: inspects | needsRemote},
-	{path: "files get", operands: "CLAIM PATH...", passed: fileSource, own: "to", traits: needsRemote, run: (*call).getFiles},
+	{path: "files list", operands: "CLAIM [PATH]", passed: "name recursive" + fileSource + formats, traits: inspects},
+	{path: "files get", operands: "CLAIM PATH...", passed: fileSource, own: "to", run: (*call).getFiles},
 	{path: "trash list", passed: formats, traits: inspects | inTrash},
 	{path: "trash restore", operands: "CLAIM", passed: "storage-class", traits: inTrash},
 	{path: "trash empty", operands: "[CLAIM...]", passed: "yes", scope: onlyAll, traits: inTrash | destroys},
 	{path: "pool status", passed: formats, traits: inspects},
-	{path: "directory", passed: "watch" + formats, traits: inspects | inOldRouter},
-	{path: "recover", operands: "[CLAIM...]", passed: "dry-run yes" + formats, own: "from-cluster", scope: noNamespace, traits: inOldRouter, run: (*call).recoverVolumes},
+	{path: "directory", passed: "watch" + formats, traits: inspects},
+	{path: "recover", operands: "[CLAIM...]", passed: "dry-run yes" + formats, own: "from-cluster", scope: noNamespace, run: (*call).recoverVolumes},
 	{path: "choose", operands: "[CLAIM...]", own: "volume from/choose empty keep dry-run yes", scope: givenNamespace, run: (*call).choose},
-	{path: "machines list", passed: formats, traits: inspects | inOldRouter},
-	{path: "machines invite", operands: "NAME", passed: "at/address role valid-for", traits: inOldRouter},
-	{path: "machines remove", operands: "NAME", passed: "force yes", traits: inOldRouter},
-	{path: "machines allow", operands: "NAME", traits: inOldRouter},
-	{path: "machines replace-ca", passed: "yes", traits: inOldRouter},
-	{path: "keys save", operands: "[FILE]", traits: inOldRouter, run: (*call).saveKeys},
-	{path: "keys restore", operands: "[FILE]", passed: "from hold-ca secret", traits: inOldRouter, run: (*call).restoreKeys},
-	{path: "check", passed: formats, own: "node", traits: inspects | inOldRouter},
-	{path: "report", operands: "[FILE]", passed: formats, own: "node", traits: inOldRouter, run: (*call).report},
+	{path: "machines list", passed: formats, traits: inspects},
+	{path: "machines invite", operands: "NAME", passed: "at/address role valid-for"},
+	{path: "machines remove", operands: "NAME", passed: "force yes"},
+	{path: "machines allow", operands: "NAME"},
+	{path: "machines replace-ca", passed: "yes"},
+	{path: "keys save", operands: "[FILE]", run: (*call).saveKeys},
+	{path: "keys restore", operands: "[FILE]", passed: "from hold-ca secret", run: (*call).restoreKeys},
+	{path: "check", passed: formats, own: "node", traits: inspects},
+	{path: "report", operands: "[FILE]", passed: formats, own: "node", run: (*call).report},
 }

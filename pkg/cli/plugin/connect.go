@@ -51,14 +51,8 @@ func (c *call) connect(ctx context.Context) (err error) {
 			err, shell.Quote(c.tarnArgs()))
 	case err != nil:
 		return err
-	case c.target.IsOld && c.is(needsRemote):
-		return c.oldVersionError("`" + c.path + "`")
 	}
 	return c.checkZone()
-}
-
-func (c *call) oldVersionError(feature string) error {
-	return fmt.Errorf("pod %s runs Tarn 0.4.0 or earlier, which lacks %s: upgrade Tarn", c.target.Pod.Name, feature)
 }
 
 func (c *call) chooseInstallation(ctx context.Context) (*install.Installation, error) {
@@ -92,15 +86,12 @@ func (c *call) choosePod(ctx context.Context) (*install.Target, error) {
 		return c.connectOnNode(ctx, in.Controllers, install.Controller, node)
 	}
 	if len(in.Routers) > 0 {
-		t, err := install.Connect(ctx, c.kube, in.Routers...)
-		if err != nil || !t.IsOld || c.is(inOldRouter|needsRemote) {
-			return t, err
-		}
+		return install.Connect(ctx, c.kube, in.Routers...)
 	}
-	if c.is(destroys) && len(in.Controllers) > 0 && len(in.Controllers)+len(in.Routers) > 1 {
+	if c.is(destroys) && len(in.Controllers) > 1 {
 		return nil, errors.New("this installation cannot search all storage hosts at once: pass --controller with the node of the host, or run the command on a host outside the cluster")
 	}
-	return in.Locate(ctx, c.kube, install.Search{Volumes: c.args[:len(c.volumes)], InTrash: c.is(inTrash), MustExist: c.is(live | inTrash)}, c.note)
+	return in.Locate(ctx, c.kube, install.Search{Volumes: c.args[:len(c.volumes)], InTrash: c.is(inTrash)}, c.note)
 }
 
 func (c *call) connectOnNode(ctx context.Context, pods []kubectl.Pod, component, node string) (*install.Target, error) {

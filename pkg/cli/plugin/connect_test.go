@@ -53,21 +53,6 @@ func TestPodIsFoundWithoutARouter(t *testing.T) {
 	w.expect("check --node c", 0, "ran node-c: check\n")
 }
 
-func TestOldInstallationRunsWhatItHas(t *testing.T) {
-	w := newWorld(t)
-	w.IsOld = true
-	w.Replies = map[string]reply{"b: volumes": {Out: []byte(`[{"id": "tank/pv-data"}]`)}, "check": {Status: 3}}
-	w.expect("check", 3, "ran router-a", "!unknown command", "!terminated")
-	w.expect("snapshots data", 0, "ran controller-b: snapshots")
-	w.addClaim("outside", "zfs")
-	w.expect("rollback outside s", 1, "on the storage host", "!: rollback")
-	w.expect("backup restore data --at 2030-01-31T14:00-05:00", 0, "controller-b: backup restore", "!--detach")
-	w.expect("backup restore data --at 2030-01-31T14:00", 1, "time zone", "!: backup")
-	for _, line := range []string{"status", "backup restore data --cancel", "backup restore data --path a --to /b"} {
-		w.expect(line, 1, "upgrade Tarn", "!: backup")
-	}
-}
-
 func TestOnlyAConfirmationReadsTheInput(t *testing.T) {
 	w := newWorld(t)
 	w.input = "yes\n"

@@ -137,10 +137,7 @@ func (c *call) planDiscard(ctx context.Context, cluster trialclaim.Cluster) (pla
 	var out, messages bytes.Buffer
 	result := c.runTarn(ctx, podexec.Streams{Out: &out, Err: &messages}, "--dry-run", "--json")
 	parseErr := json.Unmarshal(out.Bytes(), &plan)
-	switch {
-	case hasFinished(result) && strings.Contains(messages.String(), `unknown command "discard"`):
-		return plan, fmt.Errorf("pod %s runs an older Tarn, which lacks `backup discard`: upgrade Tarn", c.target.Pod.Name)
-	case parseErr != nil || result != nil && plan.State != "published":
+	if parseErr != nil || result != nil && plan.State != "published" {
 		c.cmd.PrintErr(messages.String())
 		return plan, cmp.Or(result, fmt.Errorf("cannot read the plan: %w", parseErr))
 	}

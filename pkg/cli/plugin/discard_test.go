@@ -49,7 +49,6 @@ func TestDiscardRefusesBeforeAnyChange(t *testing.T) {
 		"cannot delete claim": func(w *world) { w.Forbidden = "delete persistentvolumeclaims" },
 		"cannot change":       func(w *world) { w.Forbidden = "patch" },
 		"not a trial copy":    func(w *world) { w.Replies["--dry-run"] = reply{Status: 1, Err: "it is not a trial copy"} },
-		"runs an older Tarn":  func(w *world) { w.Replies["--dry-run"] = reply{Status: 1, Err: `tarn: unknown command "discard"`} },
 		"has not removed it":  func(w *world) { w.Replies["--dry-run"] = reply{Out: []byte(`{"state": "missing"}`)} },
 	} {
 		w := newTrialWorld(t)

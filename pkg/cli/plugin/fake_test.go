@@ -60,8 +60,8 @@ type cluster struct {
 	// Replies has parts of "POD: ARGUMENTS" as its keys. The first match in sorted order counts.
 	Replies map[string]reply
 	// Forbidden is a regular expression for the command lines of kubectl that fail.
-	Forbidden       string
-	IsOld, IsBroken bool
+	Forbidden string
+	IsBroken  bool
 	// IsReplaced turns this into another cluster once a command has run.
 	IsReplaced bool
 }
@@ -174,9 +174,7 @@ func (c *cluster) get(prefix string, names []string, format string) {
 
 func (c *cluster) exec(args []string, hasInput bool) int {
 	switch {
-	case c.IsOld && args[0] == "remote":
-		return fail(1, "tarn: unknown command \"remote\": use one of adopt\ncommand terminated with exit code 1")
-	case c.IsOld || args[0] != "remote":
+	case args[0] != "remote":
 		if status := c.tarn(args); status != 0 {
 			return fail(status, fmt.Sprint("command terminated with exit code ", status))
 		}

@@ -24,7 +24,7 @@ func (c *call) restoreFiles(ctx context.Context) error {
 	if others := formatFlags(c.cmd.Flags(), "apply as cancel dry-run pv-only storage-class to-kms to-pool"+formats); len(others) > 0 {
 		return fmt.Errorf("cannot combine --path with %s", shell.Quote(others))
 	}
-	c.command, c.added = command{path: "files get", passed: fileSource, traits: needsRemote}, nil
+	c.command, c.added = command{path: "files get", passed: fileSource}, nil
 	c.args = append(c.args, givenValues(c.cmd.Flags(), "path")...)
 	return c.getFiles(ctx)
 }

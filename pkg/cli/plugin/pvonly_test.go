@@ -26,13 +26,9 @@ func newCopyWorld(t *testing.T) *world {
 	return w
 }
 
-func TestPVOnlyPrintsNoClaimWithAnyTarn(t *testing.T) {
+func TestPVOnlyWithoutApplyIsPassedOn(t *testing.T) {
 	for _, line := range copyCommands {
-		for _, isOld := range []bool{false, true} {
-			w := newCopyWorld(t)
-			w.IsOld = isOld
-			w.expect(line+" --controller a", 0, "---\napiVersion: v1\nkind: PersistentVolume\n", "volumeHandle: tank/new}}\n", bindingRule, "!PersistentVolumeClaim", "!--pv-only")
-		}
+		newCopyWorld(t).expect(line, 0, " --pv-only", "!created")
 	}
 }
 

@@ -91,9 +91,6 @@ func (c *call) prepareReplacement(ctx context.Context) error {
 	if err := c.connect(ctx); err != nil {
 		return err
 	}
-	if c.target.IsOld {
-		return c.oldVersionError("--replace")
-	}
 	if len(c.args) == 0 {
 		return c.selectBoundClaims(ctx)
 	}

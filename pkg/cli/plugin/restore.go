@@ -27,11 +27,7 @@ func (c *call) restore(ctx context.Context) error {
 	if err := c.connect(ctx); err != nil {
 		return err
 	}
-	if !c.target.IsOld {
-		c.added = append(c.added, "--detach")
-	} else if c.isOn("cancel") {
-		return c.oldVersionError("--cancel")
-	}
+	c.added = append(c.added, "--detach")
 	if c.isOn("cancel") {
 		return c.pass(ctx)
 	}
@@ -65,7 +61,7 @@ func (c *call) restoreVolumes(ctx context.Context) error {
 }
 
 func (c *call) explainDetached(ctx context.Context, err error) error {
-	if !c.target.IsOld && !c.isOn("dry-run") && (errors.Is(err, podexec.ErrLost) || err != nil && ctx.Err() != nil) {
+	if !c.isOn("dry-run") && (errors.Is(err, podexec.ErrLost) || err != nil && ctx.Err() != nil) {
 		c.note("a restore that has started continues on the storage host: repeat the command to follow and finish it, or add --cancel to end it")
 	}
 	return err

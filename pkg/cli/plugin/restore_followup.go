@@ -82,9 +82,6 @@ func (c *call) listBackups(ctx context.Context) ([]followup.Backup, error) {
 func (c *call) growVolumes(ctx context.Context, sizes []string) error {
 	var messages bytes.Buffer
 	status, err := c.target.Run(ctx, append([]string{"backup", "grow"}, sizes...), podexec.Streams{Out: &messages, Err: &messages})
-	if strings.Contains(messages.String(), `unknown command "grow"`) {
-		return fmt.Errorf("pod %s runs an older Tarn, which cannot grow them: upgrade Tarn first", c.target.Pod.Name)
-	}
 	_, printErr := os.Stderr.Write(messages.Bytes())
 	if err == nil && status != 0 {
 		err = errors.New("see the errors above")

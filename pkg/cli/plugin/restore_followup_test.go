@@ -26,8 +26,8 @@ func TestARestoreNamesClaimsWithoutABackupAndGrowsTheOthers(t *testing.T) {
 
 func TestTheExitStatusIsThatOfTheRestore(t *testing.T) {
 	w := newGrownWorld(t)
-	w.Replies["backup grow"] = reply{Status: 1, Err: `tarn: unknown command "grow"`}
-	w.expect("backup restore -A", 0, "may be smaller than their claims", "upgrade Tarn")
+	w.Replies["backup grow"] = reply{Status: 1, Err: "tarn: the pool is full"}
+	w.expect("backup restore -A", 0, "may be smaller than their claims", "the pool is full")
 	w.Replies["backup restore"] = reply{Status: 3}
 	w.expect("backup restore -A", 3, "backup grow")
 	w.Forbidden = "get persistentvolumeclaims"

@@ -89,15 +89,12 @@ func TestStatusNamesANodeWhoseImageIsMissing(t *testing.T) {
 		"\nwarning   a   pool full: add space", "!No problems", "!exec node-c")
 }
 
-func TestStatusAsksTheNodesOfVersion050(t *testing.T) {
+func TestStatusReadsTheCheckOfAnUnreadyController(t *testing.T) {
 	w := newHealthyWorld(t)
-	w.Replies["node-c: status"] = reply{Status: 1, Err: "tarn: this command is not available in node mode: run this command on the storage host\n"}
-	const failed = `{"name": "tool iscsiadm", "status": "FAIL", "found": "iscsiadm is missing", "advice": "install open-iscsi"}`
-	w.Replies["node-c: check"] = reply{Status: 1, Out: []byte("[" + failed + "]")}
-	w.expect("status", 0, "No problems.", "ran node-c: check", "!not available")
-	w.setPod("node-c", unready)
-	w.Replies["node-c: check"] = reply{Status: 1, Out: []byte("[" + failed + `, {"name": "daemon", "status": "WARN", "found": "no iSCSI", "reasons": ["NotReady"]}]`)}
-	w.expect("status", 0, "node pod not ready: no iSCSI: see `kubectl tarn check --node c`")
+	w.setPod("controller-a", unready)
+	const failed = `{"name": "tool exportfs", "status": "FAIL", "found": "exportfs is missing", "advice": "install it"}`
+	w.Replies["controller-a: check"] = reply{Status: 1, Out: []byte("[" + failed + `, {"name": "daemon", "status": "WARN", "found": "no iSCSI", "reasons": ["NotReady"]}]`)}
+	w.expect("status", 0, "controller pod not ready: no iSCSI", "!exportfs")
 }
 
 func TestStatusShowsTheProblemsOfReadyNodes(t *testing.T) {

@@ -22,7 +22,7 @@ func versionCommand(signals chan<- os.Signal) *cobra.Command {
 		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), versionTimeout)
 		defer cancel()
-		c := newCall(command{path: "version", traits: inspects | inOldRouter}, cmd, nil, signals)
+		c := newCall(command{path: "version", traits: inspects}, cmd, nil, signals)
 		if err := c.execute(ctx); err != nil {
 			c.note("cannot read the cluster's version: " + err.Error())
 		}

@@ -7,34 +7,11 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/cli/plugin/kubectl"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
-
-// DropClaims returns Tarn's manifests without their claims, and the rule by which each claim must bind.
-// The text of the PersistentVolumes does not change.
-func DropClaims(manifests []byte, driver string) (volumes string, rules []string, err error) {
-	pairs, err := parse(manifests, driver)
-	if err != nil {
-		return "", nil, err
-	}
-	for _, o := range pairs {
-		if o.claim != nil {
-			rules = append(rules, o.volume.bindingRule())
-		}
-	}
-	const separator = "---\n"
-	var kept strings.Builder
-	for document := range strings.SplitSeq("\n"+string(manifests), "\n"+separator) {
-		if slices.Contains(strings.Split(document, "\n"), "kind: PersistentVolume") {
-			kept.WriteString(separator + strings.Trim(document, "\n") + "\n")
-		}
-	}
-	return kept.String(), rules, nil
-}
 
 func (m *manifest) reservedFor() volume.Owner {
 	return volume.Owner{Namespace: m.Spec.ClaimRef.Namespace, Claim: m.Spec.ClaimRef.Name}

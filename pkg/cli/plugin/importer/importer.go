@@ -81,16 +81,13 @@ func (im *Importer) Run(ctx context.Context, s Selection) error {
 		if j.isReady() {
 			j.addObstacles(j.check(ctx))
 		}
-		if j.isSettled() && im.IsDryRun {
-			j.addObstacles(j.repairClaim(ctx))
-		}
 	}
 	if err := cmp.Or(ctx.Err(), printPlan(im.Out, jobs)); err != nil {
 		return err
 	}
 	failures := 0
 	for _, j := range jobs {
-		if (j.isReady() || j.isSettled()) && !im.IsDryRun {
+		if j.isReady() && !im.IsDryRun {
 			if err := cmp.Or(j.runAndReport(ctx), ctx.Err()); err != nil {
 				return err
 			}
@@ -104,9 +101,6 @@ func (im *Importer) Run(ctx context.Context, s Selection) error {
 }
 
 func (j *job) isReady() bool { return j.idle == "" && len(j.obstacles) == 0 }
-
-// isSettled reports whether the claim already has the right driver, and needs at most a repair.
-func (j *job) isSettled() bool { return j.idle != "" && len(j.obstacles) == 0 }
 
 // addObstacles ignores nil errors.
 func (j *job) addObstacles(errs ...error) {
@@ -145,11 +139,8 @@ func (j *job) run(ctx context.Context) error {
 	steps := map[Action][]func(context.Context) error{
 		Import: {j.begin, j.onHost(importing.Prepare), j.reserve, j.deleteClaim, j.onHost(importing.Move), j.createClaim, j.endImport},
 		Undo:   {j.begin, j.onHost(importing.Return), j.resizeZFSVolume, j.reserve, j.deleteClaim, j.createClaim, j.endUndo},
-		Finish: {j.repairClaim, j.beginFinish, j.onHost(importing.Finish), j.deleteZFSVolume, j.endFinish},
+		Finish: {j.beginFinish, j.onHost(importing.Finish), j.deleteZFSVolume, j.endFinish},
 	}[j.Action]
-	if j.isSettled() {
-		steps = []func(context.Context) error{j.repairClaim}
-	}
 	for _, step := range steps {
 		// Kubernetes' controllers change the same objects. Each step that writes reads them again first.
 		err := await(ctx, "the objects to stop changing", func() (bool, error) {

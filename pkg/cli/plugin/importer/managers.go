@@ -1,11 +1,8 @@
 package importer
 
 import (
-	"context"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/cli/plugin/kubectl"
 )
@@ -60,34 +57,4 @@ func managersToKeep(entries []kubectl.Fields) (result []kubectl.Fields) {
 		}
 	}
 	return result
-}
-
-const fluxManager = "kustomize-controller"
-
-// isExposedToFlux reports whether Flux has volumeName, or would take it over. If git lacks the field, Flux then fails to
-// remove it, and with force deletes the claim.
-func isExposedToFlux(c *kubectl.Claim) bool {
-	return slices.ContainsFunc(c.ManagedFields, func(entry kubectl.Fields) bool {
-		spec, _ := specOf(entry)
-		manager := fmt.Sprint(entry["manager"])
-		return spec["f:volumeName"] != nil && (strings.HasPrefix(manager, "kubectl") || manager == fluxManager)
-	})
-}
-
-// repairClaim corrects the field managers of a claim that version 0.5.0 has created. A claim whose own manifest sets
-// volumeName looks the same, and the correction does it no harm.
-func (j *job) repairClaim(ctx context.Context) error {
-	claim, err := kubectl.Get[kubectl.Claim](ctx, j.Kube, j.name().Namespace, j.name().Claim, kubectl.WithManagers)
-	if claim == nil || !isExposedToFlux(claim) {
-		return err
-	}
-	if j.IsDryRun {
-		j.addNotes("if its manifest has no volumeName, Flux would reject it, and with force delete it: repeat the command without --dry-run to repair its field managers")
-		return nil
-	}
-	if _, err := kubectl.Patch[kubectl.Claim](ctx, j.Kube, claim.Meta, kubectl.Fields{"managedFields": managersToKeep(claim.ManagedFields)}, nil); err != nil {
-		return err
-	}
-	j.addNotes("repaired its field managers, so that Flux and Helm can change it: if its manifest has a dataSource, dataSourceRef or selector that the claim lacks, remove those")
-	return nil
 }

@@ -1,8 +1,11 @@
 package importer
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/tarn-csi/tarn/pkg/cli/plugin/kubectl"
 )
 
 func dryRun(im *Importer) { im.IsDryRun = true }
@@ -116,21 +119,18 @@ type writerFunc func()
 
 func (f writerFunc) Write(p []byte) (int, error) { f(); return len(p), nil }
 
-func TestRepairFreesAllImmutableFields(t *testing.T) {
-	const spec = "fieldsV1: {'f:spec': {'f:volumeName': {}, 'f:storageClassName': {}, 'f:resources': {}}}"
+func TestANewClaimHasNoManagerOfAnImmutableField(t *testing.T) {
 	for manager, want := range map[string]string{
 		"kubectl-create": "", "kubectl-client-side-apply": "",
-		fluxManager: " map[fieldsV1:map[f:spec:map[f:resources:map[]]] manager:" + fluxManager + "]",
+		"flux": " map[fieldsV1:map[f:spec:map[f:resources:1]] manager:flux]",
 	} {
-		inWorld(t, manager, func(w *world) {
-			w.complete(Import)
-			w.put(claimKey, "metadata: {managedFields: [{manager: binder, fieldsV1: {'f:status': {}}}, {manager: "+manager+", "+spec+"}]}")
-			if out := w.run(Import, dryRun); !strings.Contains(out, "Flux would reject it") {
-				w.t.Error(out)
-			}
-			w.wantOutput(Import, "repaired")
-			w.want(claimKey, "metadata managedFields", "[map[fieldsV1:map[f:status:map[]] manager:binder]"+want+"]")
-		})
+		got := fmt.Sprint(managersToKeep([]kubectl.Fields{
+			{"manager": "binder", "fieldsV1": kubectl.Fields{"f:status": 1}},
+			{"manager": manager, "fieldsV1": kubectl.Fields{"f:spec": kubectl.Fields{"f:volumeName": 1, "f:storageClassName": 1, "f:resources": 1}}},
+		}))
+		if got != "[map[fieldsV1:map[f:status:1] manager:binder]"+want+"]" {
+			t.Errorf("with %s, the managers are %s", manager, got)
+		}
 	}
 }
 

@@ -49,8 +49,6 @@ func (j *job) runAndReport(ctx context.Context) error {
 	if err := j.run(ctx); err != nil {
 		j.addObstacles(err)
 		result = j.lines("", "the "+string(j.Action)+" is incomplete: repeat the command to continue it")
-	} else if j.isSettled() {
-		result = ""
 	} else if j.Action == Import {
 		j.addObstacles(j.checkClassOfClaim())
 	}

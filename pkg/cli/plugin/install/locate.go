@@ -28,8 +28,6 @@ type Search struct {
 	Volumes []string
 	// InTrash looks for deleted volumes.
 	InTrash bool
-	// MustExist is false if the command also works for volumes that no host has, as a restore does.
-	MustExist bool
 }
 
 type listedVolume struct {
@@ -46,11 +44,12 @@ const (
 )
 
 // Locate returns the controller that has the volumes, or else the only one that has a pool. It refuses a tie.
+// An installation with a router needs no search.
 func (in *Installation) Locate(ctx context.Context, c *kubectl.Client, s Search, warn func(string)) (*Target, error) {
 	switch {
 	case len(in.Controllers) == 0:
 		return nil, ErrNoPod
-	case len(in.Controllers) == 1 && len(in.Routers) == 0:
+	case len(in.Controllers) == 1:
 		return Connect(ctx, c, in.Controllers...)
 	}
 	best, byFit := fitsNot, map[int][]*Target{}
@@ -66,9 +65,6 @@ func (in *Installation) Locate(ctx context.Context, c *kubectl.Client, s Search,
 		default:
 			best, byFit[fit] = max(best, fit), append(byFit[fit], t)
 		}
-	}
-	if len(in.Routers) > 0 && s.MustExist && len(s.Volumes) > 0 && best < hasNamedVolume {
-		return nil, fmt.Errorf("%w, because no controller in the cluster has %s", ErrNoPod, strings.Join(s.Volumes, " or "))
 	}
 	if best == fitsNot || len(byFit[best]) > 1 {
 		return nil, fmt.Errorf("cannot choose a storage host: pass --controller with one of %s", strings.Join(nodes, ", "))

@@ -21,9 +21,7 @@ const connectTimeout = time.Minute
 
 // Target is a pod in which the user may run commands.
 type Target struct {
-	Pod kubectl.Pod
-	// IsOld is true for Tarn 0.4.0 and earlier, which lack `tarn remote`.
-	IsOld  bool
+	Pod    kubectl.Pod
 	client *kubectl.Client
 }
 
@@ -39,7 +37,7 @@ func Connect(ctx context.Context, c *kubectl.Client, pods ...kubectl.Pod) (*Targ
 		limited, cancel := context.WithTimeout(ctx, connectTimeout)
 		_, err := c.Output(limited, nil, t.exec(false, false, "remote")...)
 		cancel()
-		if t.IsOld = kubectl.LacksRemote(err); err == nil || t.IsOld {
+		if err == nil {
 			return t, nil
 		}
 		if kubectl.IsForbidden(err) {
@@ -77,13 +75,6 @@ func (t *Target) exec(stdin, tty bool, args ...string) []string {
 // Run runs a tarn command, and returns its exit status. An error means that the result is unknown.
 func (t *Target) Run(ctx context.Context, args []string, s podexec.Streams) (status int, err error) {
 	console := podexec.Console{In: TerminalOf(s.In), Out: TerminalOf(s.Out), Err: TerminalOf(s.Err), Term: os.Getenv("TERM"), Zone: podexec.EncodeZone(time.Now())}
-	if t.IsOld {
-		err := t.client.Run(ctx, s.In, s.Out, s.Err, t.exec(s.In != nil, console.In != nil && console.Out != nil, args...)...)
-		if status, err = kubectl.CommandStatus(err); err != nil {
-			err = fmt.Errorf("%w\nwith this version of Tarn, the command may still run in pod %s", err, t.Pod.Name)
-		}
-		return status, err
-	}
 	err = t.client.Stream(func(r io.Reader, w io.Writer) (err error) {
 		status, err = podexec.Call(ctx, r, w, podexec.Request{Args: args, Console: console}, s)
 		return err

@@ -26,7 +26,6 @@ func (e *Error) Error() string {
 
 const (
 	commandFailed = "command terminated with exit code"
-	noRemote      = `tarn: unknown command "remote"`
 	// kubectl starts its message with one of these texts if a request gets no answer.
 	refused      = "The connection to the server "
 	notConnected = "Unable to connect to the server: "
@@ -76,9 +75,6 @@ func IsExisting(err error) bool { return mentions(err, "(AlreadyExists)") }
 // IsConflict reports whether a change has failed because the object has changed since it was read.
 func IsConflict(err error) bool { return mentions(err, "(Conflict)") }
 
-// LacksRemote reports whether an exec has failed because the pod's Tarn has no `tarn remote`.
-func LacksRemote(err error) bool { return mentions(err, noRemote) }
-
 // CommandStatus separates the exit status of a command in a pod from a failure of `kubectl exec` itself.
 func CommandStatus(err error) (int, error) {
 	if e, ok := errors.AsType[*Error](err); ok && mentions(err, commandFailed) {
@@ -87,7 +83,7 @@ func CommandStatus(err error) (int, error) {
 	return 0, err
 }
 
-var errorPrefixes = []string{"Error from server", "error: ", commandFailed, noRemote, refused, notConnected}
+var errorPrefixes = []string{"Error from server", "error: ", commandFailed, refused, notConnected}
 
 // errorFilter keeps the lines that start with one of errorPrefixes. It forwards all other text at once,
 // because a prompt has no end of line.

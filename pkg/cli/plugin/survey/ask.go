@@ -92,17 +92,14 @@ func ask(ctx context.Context, c *kubectl.Client, p kubectl.Pod) (a answer) {
 }
 
 // askDaemon prefers `tarn status`, which on a node only reads the daemon's list. It needs the slower `tarn check` for
-// the other components, and for the nodes of version 0.5.0 and earlier.
+// the other components.
 func askDaemon(ctx context.Context, c *kubectl.Client, p kubectl.Pod) (answer, error) {
 	if install.ComponentOf(p.Meta) == install.Node {
 		out, err := query(ctx, c, p, "status")
-		if err == nil {
-			return parseStatus(out)
-		}
-		isOld := strings.Contains(err.Error(), "not available in node mode") || strings.Contains(err.Error(), "unknown command")
-		if !isOld {
+		if err != nil {
 			return answer{}, err
 		}
+		return parseStatus(out)
 	}
 	out, err := query(ctx, c, p, "check")
 	if err != nil {
@@ -164,7 +161,7 @@ func parseStatus(out []byte) (a answer, err error) {
 	return a, nil
 }
 
-// parseCheck takes the daemon's problems from the lines with a reason. It ignores the other checks, because a node
+// parseCheck takes the daemon's problems from the lines with a reason. It ignores the other checks, because a host
 // can lack a protocol that no volume needs.
 func parseCheck(out []byte) (a answer, err error) {
 	var lines []struct {

@@ -8,7 +8,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/terminal"
 )
 
-// These parts of the status page are the same in version 0.5.0. The page escapes all other text, so they occur once.
+// These parts of the status page are the same in version 0.6.0. The page escapes all other text, so they occur once.
 const (
 	stateStart   = `<p class="state" id="state">`
 	healthyBadge = `<span class="badge good">healthy</span>`
