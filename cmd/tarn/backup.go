@@ -83,7 +83,7 @@ func bindBackup(c *cobra.Command, run func(*backupSession) error, formats ...str
 // ownCluster returns "" if no daemon can name its cluster. A user who is not root can still read a repository.
 func ownCluster(ctx context.Context, c config.Config) (string, error) {
 	id, err := api.GetCluster.Call(ctx, filepath.Join(c.HostRoot, api.SummarySocket(c)), admin.None{}, nil)
-	if errors.Is(err, admin.ErrNotRunning) || errors.Is(err, admin.ErrNotOffered) || errors.Is(err, fs.ErrPermission) {
+	if errors.Is(err, admin.ErrNotRunning) || errors.Is(err, fs.ErrPermission) {
 		return "", nil
 	}
 	return id, err

@@ -37,7 +37,7 @@ type discardDialog struct {
 }
 
 func backupDiscardCommand() *cobra.Command {
-	c := &cobra.Command{Use: "discard VOLUME", Args: cobra.ExactArgs(1), Annotations: map[string]string{olderCommand: "tarn volumes"}}
+	c := &cobra.Command{Use: "discard VOLUME", Args: cobra.ExactArgs(1)}
 	d, flags := &discardDialog{command: c, out: bindOutput(c)}, config.Bind(c.Flags())
 	c.Flags().BoolVar(&d.dryRun, "dry-run", false, help.Flag("dry-run"))
 	c.Flags().BoolVar(&d.yes, "yes", false, help.Flag("yes"))

@@ -16,11 +16,10 @@ import (
 
 func backupGrowCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:         "grow ID=BYTES...",
-		Short:       "Grow restored volumes to their claims' sizes for the kubectl plugin",
-		Hidden:      true,
-		Args:        cobra.MinimumNArgs(1),
-		Annotations: map[string]string{olderCommand: "tarn check"},
+		Use:    "grow ID=BYTES...",
+		Short:  "Grow restored volumes to their claims' sizes for the kubectl plugin",
+		Hidden: true,
+		Args:   cobra.MinimumNArgs(1),
 	}
 	flags := config.Bind(c.Flags())
 	c.RunE = func(c *cobra.Command, args []string) (failures error) {

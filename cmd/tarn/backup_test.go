@@ -56,7 +56,7 @@ func runBackupCommand(t *testing.T, line string, result backup.Result) backupDia
 	t.Helper()
 	var commands admin.Server
 	var requests output
-	method := admin.Method[json.RawMessage, admin.Progress, backup.Result]("backup/" + strings.Fields(line)[0])
+	method := admin.Method[json.RawMessage, admin.Progress, backup.Result](strings.ToUpper(line[:1]) + strings.Fields(line)[0][1:] + "Backups")
 	method.Handle(&commands, func(_ context.Context, request json.RawMessage, _ backup.Progress) (backup.Result, error) {
 		_, err := fmt.Fprintf(&requests, "%s\n", request)
 		return result, err
@@ -97,7 +97,7 @@ func TestBackupRefusesUnclearArguments(t *testing.T) {
 		"restore shop/db --at=noon":              "it must be like",
 		"restore --all --plaintext --to-kms=a":   "cannot combine",
 		"restore --all --storage-class=smb=fast": "must be one of",
-		"restore shop/db --salvage":              "does not offer backup/salvage",
+		"restore shop/db --salvage":              "does not offer SalvageBackups",
 		"restore shop/db --path=a":               "both --path and --to",
 		"restore shop/db --path=a --to=b --as=c": "without --as",
 	} {

@@ -21,9 +21,8 @@ import (
 
 func describeCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:         "describe VOLUME",
-		Args:        cobra.ExactArgs(1),
-		Annotations: map[string]string{olderCommand: "tarn volumes"},
+		Use:  "describe VOLUME",
+		Args: cobra.ExactArgs(1),
 	}
 	flags, out := config.Bind(c.Flags()), bindOutput(c)
 	wantsDecision := c.Flags().Bool("decision", false, help.Flag("decision"))

@@ -63,7 +63,6 @@ func filesGetCommand() *cobra.Command {
 
 // bindFiles adds the flags that select a snapshot or a backup, and returns the function that runs the query.
 func bindFiles(c *cobra.Command, query *browse.Query) func(name string, paths []string, write func(browse.Piece) error) error {
-	c.Annotations = map[string]string{olderCommand: "tarn backup restore VOLUME --path PATH --to DIRECTORY"}
 	var req backup.FilesRequest
 	f, flags := c.Flags(), config.Bind(c.Flags())
 	snapshot := f.String("snapshot", "", help.Flag("snapshot"))

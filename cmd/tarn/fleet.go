@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -17,9 +16,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 )
 
-// olderCommand is the annotation of a command that older hosts lack. Its value is the closest command that they have.
-const olderCommand = "olderCommand"
-
 // bindHost adds --host, which openFleet reads.
 func bindHost(c *cobra.Command) {
 	c.Flags().String("host", "", help.Flag("host"))
@@ -27,7 +23,11 @@ func bindHost(c *cobra.Command) {
 
 // openFleet returns the storage hosts for a command.
 func openFleet(c *cobra.Command, cfg config.Config) (*dispatch.Fleet, error) {
-	fleet, err := client.OpenFleet(c.Context(), cfg, cmp.Or(c.Annotations[olderCommand], commandLine(c, c.Flags().Args(), "host", "detach")))
+	onHost := commandLine(c, c.Flags().Args(), "host", "detach")
+	if c.Hidden { // only the plugin runs such a command
+		onHost = "tarn check"
+	}
+	fleet, err := client.OpenFleet(c.Context(), cfg, onHost)
 	if host := c.Flags().Lookup("host"); err == nil && host != nil && host.Changed {
 		err = fleet.OnlyHost(host.Value.String())
 	}
@@ -47,7 +47,7 @@ func loadFleet(c *cobra.Command, flags *config.Flags) (*dispatch.Fleet, error) {
 var fleetFlags = []string{"host", "detach", "cancel", "replace", "undo"}
 
 // openHosts returns the destination of the command's calls. On a storage host, it avoids the fleet where it can,
-// because a fleet needs a running daemon of version 0.5.0 or later.
+// because a fleet needs a running daemon.
 func openHosts(c *cobra.Command, cfg config.Config) (hosts *client.Hosts, err error) {
 	hosts = &client.Hosts{Config: cfg}
 	if cfg.Mode == config.Router || slices.ContainsFunc(fleetFlags, c.Flags().Changed) {

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
@@ -54,14 +53,12 @@ func TestDiscardNeedsTheOriginal(t *testing.T) {
 	s.fails(discardTrial, "may have the only data")
 }
 
-func TestDiscardNamesSilentAndOldHosts(t *testing.T) {
+func TestDiscardNamesSilentHosts(t *testing.T) {
 	s, a, _ := hostsWithBackups(t, true, "data")
 	id := s.restoreTrial("--as trial --to-pool b")
 	a.machine.Stop()
 	s.fails("backup discard --yes "+id, "cannot find the original", "does not answer")
-	s.NewHost("host-old", "old").Start(directory.Online)
-	s.fails("backup discard --yes old/"+path.Base(id), "older version of Tarn")
-	s.fails("backup grow old/x=1", "older version of Tarn")
+	s.fails("backup grow a/x=1", "run `tarn check` there")
 }
 
 func TestDiscardKeepsACopyOnceItsOriginalIsReplaced(t *testing.T) {

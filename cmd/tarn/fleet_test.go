@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
-	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
@@ -86,20 +85,19 @@ func TestProtectChecksAllHostsFirst(t *testing.T) {
 	s.prints("protect --all", "a/one", "!offsite")
 }
 
-func TestARouterNamesOldAndSilentHosts(t *testing.T) {
+func TestARouterNamesSilentHosts(t *testing.T) {
 	s, a, b := twoRoutedHosts(t, true)
 	a.create("one", "web", "backup", "offsite")
 	a.scheduledSnapshot("one")
 	a.backUp()
-	s.NewHost("host-old", "old").Start(directory.Online)
 	b.machine.Stop()
 	for line, there := range map[string]string{
 		"snapshots --sort age": "snapshots --sort=age", "backup list -n shop": "backup list --namespace=shop", "backup run": "backup run", "protect --all": "protect --all",
 	} {
-		s.fails(line, "a/one", "host host-old has an older version of Tarn: upgrade it, or run `tarn "+there+"` there", b.machine.Address+" does not answer .*run `tarn "+there+"` there")
+		s.fails(line, "a/one", b.machine.Address+" does not answer .*run `tarn "+there+"` there")
 	}
-	s.fails("rollback old/x it's;", "run `tarn rollback old/x 'it'.''s;'` there")
-	s.fails("status", `host-old +unknown`, `a +host-a +ONLINE`, "Claims in the readable pools: 1. With snapshots: 1. With a backup: 1. With a standby: 0.", "!No problems")
+	s.fails("rollback b/x it's;", "run `tarn rollback b/x 'it'.''s;'` there")
+	s.fails("status", "run `tarn status` there", `a +host-a +ONLINE`, "Claims in the readable pools: 1. With snapshots: 1. With a backup: 1. With a standby: 0.", "!No problems")
 	s.prints("backup list --host HOST-A", "a/one")
 	s.fails("backup list --host other", "exactly one of .*host-a")
 }

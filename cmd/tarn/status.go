@@ -25,9 +25,8 @@ all. The daemon must be running. A router covers all its hosts, and a node shows
 its own problems.
 
 The exit status is 1 if a host or a pool cannot be read, but not for other problems.`,
-		Example:     `  tarn status`,
-		Args:        cobra.NoArgs,
-		Annotations: map[string]string{olderCommand: "tarn check"},
+		Example: `  tarn status`,
+		Args:    cobra.NoArgs,
 	}
 	flags, out := config.Bind(c.Flags()), bindOutput(c, formatWide)
 	c.RunE = func(c *cobra.Command, _ []string) error {

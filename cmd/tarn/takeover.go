@@ -12,11 +12,10 @@ import (
 
 func takeoverCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:         "takeover REQUEST",
-		Short:       "Run one step of an import for the kubectl plugin",
-		Hidden:      true,
-		Args:        cobra.ExactArgs(1),
-		Annotations: map[string]string{olderCommand: "tarn check"},
+		Use:    "takeover REQUEST",
+		Short:  "Run one step of an import for the kubectl plugin",
+		Hidden: true,
+		Args:   cobra.ExactArgs(1),
 	}
 	flags := config.Bind(c.Flags())
 	bindHost(c)

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -227,19 +226,15 @@ func TestNoSocketOfTheSidecarsReturnsAKey(t *testing.T) {
 		if slices.ContainsFunc(secrets, func(secret string) bool { return strings.Contains(text, secret) }) {
 			t.Errorf("%s returns a secret", name)
 		}
-		if strings.Contains(text, "use the daemon's version of `tarn`") {
-			name = "refused " + name
-		}
 		if !strings.Contains(text, "does not offer") {
 			answered = append(answered, name)
 		}
 	}
 	slices.Sort(answered)
-	// Before you add a call, check that a sidecar may make it. Commands of version 0.4.0 get the refusals.
+	// Before you add a call, check that a sidecar may make it.
 	want := []string{
 		"cluster/explain-claim", "cluster/id", "cluster/plan-recovery", "cluster/recover", "config/summary",
 		"daemon/page", "daemon/problems", "daemon/state", "machines/has-socket", "machines/list",
-		"refused keys/collect", "refused keys/restore-ca", "refused machines/allow", "refused machines/invite", "refused machines/remove", "refused machines/replace-ca",
 		"router/routes",
 	}
 	if !slices.Equal(answered, want) {
@@ -251,16 +246,12 @@ func TestNoSocketOfTheSidecarsReturnsAKey(t *testing.T) {
 }
 
 func TestACommandExplainsAMissingHolderSocket(t *testing.T) {
-	var released, podOfHost, starting admin.Server
+	var podOfHost, starting admin.Server
 	holder := authority.New(authority.Config{})
-	api.ListMachines.Handle(&released, func(context.Context, admin.None, func(admin.None)) ([]authority.Row, error) { return nil, nil })
-	api.RestoreCA.Handle(&released, func(context.Context, json.RawMessage, func(admin.None)) (admin.None, error) {
-		return admin.None{}, errors.New("the sidecars' socket has received the CA")
-	})
 	api.HandleSharedCalls(&podOfHost, nil)
 	api.HandleSharedCalls(&starting, holder)
 	for commands, want := range map[*admin.Server]string{
-		&released: "restart the daemon with this version", &podOfHost: "does not hold the CA", &starting: "the daemon is not running",
+		&podOfHost: "does not hold the CA", &starting: "the daemon is not running",
 	} {
 		c := holderConfig(t)
 		l, err := listen(api.SummarySocket(c))
@@ -271,10 +262,6 @@ func TestACommandExplainsAMissingHolderSocket(t *testing.T) {
 		// After ErrNotRunning, a restore writes the CA's file by itself.
 		if !strings.Contains(fmt.Sprint(err), want) || errors.Is(err, admin.ErrNotRunning) != (commands == &starting) {
 			t.Errorf("got %v, want %q", err, want)
-		}
-		if commands == &released {
-			_, err := api.CallHolder(t.Context(), c, api.ListMachines, admin.None{})
-			succeed(t, err)
 		}
 		if succeed(t, server.Close()); !errors.Is(<-served, http.ErrServerClosed) {
 			t.Error("the server has failed")

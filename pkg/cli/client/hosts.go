@@ -55,7 +55,7 @@ func callDaemon[Request, Report, Result any](ctx context.Context, c config.Confi
 	if err != nil {
 		return result, err
 	}
-	result, err = api.Oldest(m).Call(ctx, socket, request, report)
+	result, err = m.Call(ctx, socket, request, report)
 	isInterrupted := err != nil && ctx.Err() != nil
 	if isInterrupted && string(m) == string(api.ApplyRollback) {
 		err = fmt.Errorf("%w: a rollback that has begun continues in the daemon; see its log", err)

@@ -36,7 +36,7 @@ func openForRollback(ctx context.Context, volumes *controller.Service, volumeID 
 	p := volumes.Pools().Find(id.Pool)
 	if err := p.Acquire(); errors.Is(err, fault.Unavailable) {
 		return fault.New(fault.Unavailable, "cannot roll back volume %s: another process serves pool %q, but did not answer this command: "+
-			"repeat the command with the daemon's configuration, and restart an older daemon with this version", id, p.Name)
+			"repeat the command with the daemon's configuration", id, p.Name)
 	} else if err != nil {
 		return err
 	}

@@ -81,16 +81,11 @@ func TestRollbackInTheDaemon(t *testing.T) {
 	rig.WantKind(t, apply(p.Plan.Request(true)), admin.ErrNotRunning)
 }
 
-func TestRollbackWithAnOlderDaemon(t *testing.T) {
+func TestRollbackBesideADaemonWithOtherSettings(t *testing.T) {
 	e := rig.New(t)
 	addChangedVolume(e)
-	h, _ := hostsWithDaemon(t, &admin.Server{})
-	_, _, err := plan(t, h)
-	rig.WantKind(t, err, fault.Precondition, "does not offer rollback", "restart the daemon with this version")
-
-	// Version 0.1.0 has no socket for commands, but locks the pool.
-	_, _, err = plan(t, hostsWithPools(e.PassiveService()))
-	rig.WantKind(t, err, fault.Unavailable, "restart an older daemon")
+	_, _, err := plan(t, hostsWithPools(e.PassiveService()))
+	rig.WantKind(t, err, fault.Unavailable, "with the daemon's configuration")
 }
 
 func TestRollbackWithoutADaemon(t *testing.T) {

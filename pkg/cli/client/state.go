@@ -53,7 +53,7 @@ func Replicas(ctx context.Context, c config.Config, refresh bool) ([]report.Repl
 	if err != nil {
 		return nil, err
 	}
-	return api.Oldest(api.ListReplicas).Call(ctx, socket, refresh, nil)
+	return api.ListOwnReplicas.Call(ctx, socket, refresh, nil)
 }
 
 // Problems returns the problems of the running daemon. Use it before hostroot.Enter.

@@ -61,7 +61,7 @@ type daemonPublisher struct {
 func (d daemonPublisher) find(ctx context.Context, name string) (string, error) {
 	id, err := api.FindVolume.Call(ctx, d.adminSocket, name, nil)
 	if errors.Is(err, admin.ErrNotRunning) || errors.Is(err, fault.Precondition) {
-		return name, nil // an older daemon, or one with other settings, accepts only IDs
+		return name, nil // a daemon with other settings accepts only IDs
 	}
 	return id, err
 }

@@ -1,15 +1,10 @@
 package dispatch
 
 import (
-	"context"
-	"errors"
-	"io"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/base/admin"
-	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/catalog"
 )
@@ -43,22 +38,6 @@ func TestHostsMustAgreeOnABackup(t *testing.T) {
 		}
 		if readers != c.readers || (a.err == nil) != (readers != "") {
 			t.Errorf("%s: readers %q, error %v", name, readers, a.err)
-		}
-	}
-}
-
-func TestAnOlderHostGetsNoSalvage(t *testing.T) {
-	old := &Host{Name: "a", Served: []string{"a"}, Info: api.Info{Targets: []string{"offsite"}}}
-	old.transport = func(_ context.Context, method string, _ []byte) (io.ReadCloser, error) {
-		if method == "ChooseBackups" || method == "RestoreBackups" {
-			t.Errorf("%s would ignore the flag", method)
-		}
-		return nil, admin.ErrNotOffered
-	}
-	req := api.RestoreRequest{RestoreRequest: backup.RestoreRequest{Salvages: true}}
-	for _, isLocal := range []bool{false, true} {
-		if _, err := (Backups{&Fleet{Hosts: []*Host{old}, isLocal: isLocal}}).Restore(t.Context(), req, func(admin.Progress) {}); !errors.Is(err, admin.ErrNotOffered) {
-			t.Errorf("got %v", err)
 		}
 	}
 }

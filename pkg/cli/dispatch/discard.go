@@ -42,7 +42,7 @@ func (b Backups) PlanDiscard(ctx context.Context, scope backup.Scope, name strin
 	}
 	c, err := callFor(ctx, b.Fleet, id, api.PlanDiscard, discard.Request{Scope: b.ownPools(scope), Copy: discard.Copy{Volume: id}})
 	if err != nil {
-		return none, explainOldHost(err, id)
+		return none, err
 	}
 	live := b.Fleet.readIndex(ctx, b.Fleet.Pools...)
 	original, err := live.originalOf(c)

@@ -36,7 +36,7 @@ type Host struct {
 	Name string
 	// Served lists the pools of the fleet that the host serves.
 	Served []string
-	// Err is set if the host is silent or too old. It names the command to run there, and Info is then empty.
+	// Err is set if the host is silent. It names the command to run there, and Info is then empty.
 	Err error
 	api.Info
 
@@ -112,21 +112,10 @@ func (h *Host) readInfo(ctx context.Context) (err error) {
 }
 
 func explainAbsence(h *Host, err error, command string) error {
-	switch {
-	case err == nil:
+	if err == nil {
 		return nil
-	case errors.Is(err, admin.ErrNotOffered):
-		return fault.New(fault.Precondition, "host %s has an older version of Tarn: upgrade it, or run `%s` there", h.Name, command)
 	}
 	return fault.New(fault.Unavailable, "host %s does not answer (%v): run `%s` there", h.Name, err, command)
-}
-
-// explainOldHost replaces the error of a host that lacks a call for a volume.
-func explainOldHost(err error, id string) error {
-	if errors.Is(err, admin.ErrNotOffered) {
-		return fault.New(fault.Precondition, "the host of volume %s has an older version of Tarn: upgrade it, and repeat the command", volume.Printable(id))
-	}
-	return err
 }
 
 // OnlyHost removes all hosts but one.

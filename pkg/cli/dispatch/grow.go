@@ -9,6 +9,5 @@ import (
 
 // Grow is like restore.Host.Grow, on the host of the volume.
 func (b Backups) Grow(ctx context.Context, req restore.GrowRequest) (restore.Grown, error) {
-	grown, err := callFor(ctx, b.Fleet, req.Volume, api.GrowRestored, req)
-	return grown, explainOldHost(err, req.Volume)
+	return callFor(ctx, b.Fleet, req.Volume, api.GrowRestored, req)
 }

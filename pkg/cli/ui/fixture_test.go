@@ -141,7 +141,7 @@ func withAbsentHosts(s Site) Site {
 		f, err := open(ctx, command)
 		f.Pools, f.Hosts = []string{"tank", "far"}, append(f.Hosts,
 			&dispatch.Host{Name: "storage-2", Served: []string{"far"}, Err: errors.New("host storage-2 does not answer")},
-			&dispatch.Host{Name: "storage-3", Err: errors.New("host storage-3 has an older version of Tarn")})
+			&dispatch.Host{Name: "storage-3", Err: errors.New("host storage-3 does not answer")})
 		return f, err
 	}
 	return s

@@ -107,7 +107,7 @@ func statusOf(err error) int {
 	return http.StatusServiceUnavailable
 }
 
-// openFleet adds a notice for each silent or older host. The error of a list would omit a host that serves no pool.
+// openFleet adds a notice for each silent host. The error of a list would omit a host that serves no pool.
 func (s Site) openFleet(ctx context.Context, p *page, command string) (*dispatch.Fleet, error) {
 	fleet, err := s.OpenFleet(ctx, command)
 	if err != nil {

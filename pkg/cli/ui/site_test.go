@@ -65,7 +65,7 @@ func TestAbsentHostsAreNamedOnceBesideTheData(t *testing.T) {
 	for target, data := range map[string]string{
 		"/volumes": "readable pools 2000", "/trash": "tank/cart", "/machines": "storage-2 far unknown", "/volume?id=far/lost": "snapshot unknown backup 2d old in offsite standby copy 1h",
 	} {
-		text, _ := visit(t, s, target, http.StatusOK, data, "v1 incomplete", "storage-3 has an older version")
+		text, _ := visit(t, s, target, http.StatusOK, data, "v1 incomplete", "storage-3 does not answer")
 		if n := strings.Count(text, "storage-2 does not answer"); n != 1 {
 			t.Errorf("%s names the silent host %d times", target, n)
 		}

@@ -57,11 +57,14 @@ const (
 	DiscardTrashed admin.Method[report.TrashEntry, admin.None, admin.None]               = "DiscardTrashed"
 )
 
+// ListOwnReplicas is like ListReplicas, but only a daemon with replication offers it. A command can thus detect a
+// daemon that was started without that setting.
+const ListOwnReplicas admin.Method[bool, admin.None, []report.Replica] = "pool/status"
+
 // ForceUnpublish is the call of `tarn unpublish --force`. It kills processes, so neither sidecars nor routers can reach it.
 const ForceUnpublish admin.Method[Publication, admin.None, admin.None] = "unpublish/force"
 
-// These are the calls of `tarn keys`, which have the same handler. Only MoveKeys may have the fields From, To and Force,
-// because an older daemon would ignore them and report success.
+// These are the calls of `tarn keys`, which have the same handler. Only MoveKeys may have the fields From, To and Force.
 const (
 	ManageKeys admin.Method[keyring.Request, admin.Progress, []keyring.Outcome] = "keys/manage"
 	MoveKeys   admin.Method[keyring.Request, admin.Progress, []keyring.Outcome] = "keys/move"
@@ -93,7 +96,7 @@ const (
 // ReviewBackups serves `tarn check`.
 const ReviewBackups BackupCall[backup.Scope] = "backup/review"
 
-// These calls take the place of ChooseBackups and RestoreBackups for a salvage, so that an older host refuses it.
+// These calls take the place of ChooseBackups and RestoreBackups for a salvage.
 const (
 	ChooseSalvage  admin.Method[backup.RestoreRequest, admin.Progress, []backup.Choice] = "ChooseSalvage"
 	SalvageBackups BackupCall[RestoreRequest]                                           = "SalvageBackups"

@@ -2,13 +2,11 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"path/filepath"
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
-	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/fleet/machines/authority"
 )
@@ -19,21 +17,13 @@ func HolderSocket(c config.Config) string {
 	return filepath.Join(c.StateDir, "holder"+strings.TrimPrefix(filepath.Base(SummarySocket(c)), "config"))
 }
 
-// hasHolderSocket succeeds on the SummarySocket of a daemon after version 0.4.0.
+// hasHolderSocket succeeds on the SummarySocket of a daemon that holds the CA.
 const hasHolderSocket admin.Method[admin.None, admin.None, admin.None] = "machines/has-socket"
-
-// movedCalls lists the calls that version 0.4.0 made on SummarySocket, and that now need HolderSocket.
-var movedCalls = []string{string(InviteMachine), string(RemoveMachine), string(AllowMachine), string(ReplaceCA), string(CollectSecrets), string(RestoreCA)}
 
 // HandleSharedCalls registers the part of a holder's calls that sidecars may reach. holder can be nil.
 func HandleSharedCalls(commands *admin.Server, holder *authority.Service) {
 	onHolder(commands, holder, ListMachines, func(ctx context.Context, _ admin.None) ([]authority.Row, error) { return holder.List(ctx) })
 	onHolder(commands, holder, hasHolderSocket, func(_ context.Context, none admin.None) (admin.None, error) { return none, nil })
-	for _, name := range movedCalls {
-		onHolder(commands, holder, admin.Method[json.RawMessage, admin.None, admin.None](name), func(context.Context, json.RawMessage) (admin.None, error) {
-			return admin.None{}, fault.New(fault.Precondition, "the daemon no longer accepts %s on the socket that sidecars can reach: use the daemon's version of `tarn`", name)
-		})
-	}
 }
 
 // CallHolder runs a call of `tarn machines` or `tarn keys` in the configured daemon. It never sends a secret to
@@ -47,7 +37,7 @@ func CallHolder[Request, Result any](ctx context.Context, c config.Config, m adm
 	if !errors.Is(err, admin.ErrNotRunning) {
 		return result, err
 	}
-	// A daemon lacks the socket if it holds no CA or is too old. Otherwise it is starting, or has another stateDir.
+	// A daemon lacks the socket if it holds no CA. Otherwise it is starting, or has another stateDir.
 	if _, reason := hasHolderSocket.Call(ctx, shared, admin.None{}, nil); reason != nil && !errors.Is(reason, admin.ErrNotRunning) {
 		return result, reason
 	}

@@ -54,10 +54,10 @@ func (h Host) ForCommands() *admin.Server {
 	h.isCallerLocal = true
 	all := h.handleAll()
 	for name, alias := range aliases {
-		// A command with replication must detect a daemon that was started without it.
-		if name != string(ListReplicas) || h.Replicas != nil {
-			all.Forward(alias, all, name)
-		}
+		all.Forward(alias, all, name)
+	}
+	if h.Replicas != nil {
+		ListOwnReplicas.Answer(all, h.replicas)
 	}
 	return all
 }
