@@ -2,62 +2,44 @@ package router
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
+	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
 
-const (
-	nearby = anyPool + " localAccess=true"
-	// olderLimits is the report of version 0.4.0.
-	olderLimits = `{"TrashBytes":0,"NoVolumes":"","NoFilesystems":"","FailingKMS":null,"BackupTargets":[]}`
-)
+const nearby = anyPool + " localAccess=true"
 
 // reportingHost has one pool with given limits. It returns the parameters of a new volume as its context.
 type reportingHost struct {
 	csi.UnimplementedControllerServer
 	freeBytes int64
-	limits    atomic.Value
+	limits    string
 }
 
-func (s *site) addReporting(pool string, freeBytes int64, limits string) *reportingHost {
-	h, server := &reportingHost{freeBytes: freeBytes}, s.NewHost("host-"+pool, pool)
-	h.limits.Store(limits)
+func (s *site) addReporting(pool string, freeBytes int64, limits string) {
+	h, server := &reportingHost{freeBytes: freeBytes, limits: limits}, s.NewHost("host-"+pool, pool)
 	s.Pool(pool).Labels = pairs("name=" + pool)
 	csi.RegisterControllerServer(server.Calls, h)
 	server.Start(directory.Online)
-	return h
 }
 
-func (h *reportingHost) check(parameters ...map[string]string) error {
-	if h.limits.Load() == olderLimits && strings.Contains(fmt.Sprint(parameters), "local") {
-		return status.Error(codes.InvalidArgument, "unknown parameter")
-	}
-	return nil
-}
-
-func (h *reportingHost) GetCapacity(ctx context.Context, req *csi.GetCapacityRequest) (*csi.GetCapacityResponse, error) {
-	if err := h.check(req.GetParameters()); err != nil {
-		return nil, err
-	}
-	return &csi.GetCapacityResponse{AvailableCapacity: h.freeBytes}, grpc.SetTrailer(ctx, metadata.Pairs("tarn-limits-bin", h.limits.Load().(string)))
+func (h *reportingHost) GetCapacity(ctx context.Context, _ *csi.GetCapacityRequest) (*csi.GetCapacityResponse, error) {
+	return &csi.GetCapacityResponse{AvailableCapacity: h.freeBytes}, grpc.SetTrailer(ctx, metadata.Pairs("tarn-limits-bin", h.limits))
 }
 
 func (h *reportingHost) CreateVolume(_ context.Context, req *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
 	v := &csi.Volume{VolumeId: req.GetParameters()["pool"] + "/" + req.GetName(), VolumeContext: req.GetParameters()}
-	return &csi.CreateVolumeResponse{Volume: v}, h.check(req.GetParameters(), req.GetMutableParameters())
+	return &csi.CreateVolumeResponse{Volume: v}, nil
 }
 
 // claimOn returns the request for the claim of a pod on a node. Its zones prefer pool a, so no choice depends on luck.
@@ -128,22 +110,11 @@ func TestAnUnreadableClaimOnlyLosesItsLocalPools(t *testing.T) {
 	r.refuses(s.claimOn("node-b", "poolSelector=name=b"), codes.ResourceExhausted, "cannot read claim")
 }
 
-func TestAnOlderHostDoesNotGetLocalAccess(t *testing.T) {
-	t.Parallel()
-	s := newSite(t)
-	h := s.addReporting("a", gib, olderLimits)
-	r := s.startRouter()
-	for _, parameters := range []string{nearby, "pool=a local-access=yes", "localAccess=false", ""} {
-		req := s.claimOn("node-a", parameters)
-		req.MutableParameters = pairs("local_access=true")
-		r.creates(req, "a")
-		if got := r.capacity(parameters, ""); got.GetAvailableCapacity() != gib {
-			t.Errorf("%s offers %v", parameters, got)
-		}
-	}
-	h.limits.Store(`{"LocalNodes": []}`)
-	if got := r.creates(request("v", nearby), "a").GetVolumeContext(); got["localAccess"] != "true" {
-		t.Errorf("after its upgrade, the host gets %v", got)
+// A router of version 0.6.0 would drop localAccess for a host that sends no list.
+func TestAHostWithoutLocalNodesSendsAnEmptyList(t *testing.T) {
+	limits, err := rig.New(t).Advisor().Limits(t.Context(), "tank")
+	if must(t, err); limits.LocalNodes == nil {
+		t.Error("the list is nil")
 	}
 }
 

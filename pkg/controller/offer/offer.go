@@ -52,8 +52,8 @@ type Limits struct {
 	FailingKMS []string
 	// BackupTargets is nil if the host has not reported its targets, and empty if it has no target.
 	BackupTargets []string
-	// LocalNodes names the nodes that can mount the pool's volumes directly. It is nil if the host is
-	// too old for the parameter localAccess, and empty if it has no such node.
+	// LocalNodes names the nodes that can mount the pool's volumes directly. It is never nil, because a router of
+	// version 0.6.0 would then drop the parameter localAccess.
 	LocalNodes []string
 	// LocalOnly is true if the host refuses all other nodes.
 	LocalOnly bool

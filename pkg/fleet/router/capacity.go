@@ -35,11 +35,7 @@ func (r *Router) GetCapacity(ctx context.Context, req *csi.GetCapacityRequest) (
 	if p, err := r.hosts.Locate(d.pool); cmp.Or(err, d.checkSettings(p), space.err) == nil {
 		ctx, cancel := context.WithTimeout(ctx, spaceTimeout)
 		defer cancel()
-		parameters := d.parametersFor(d.pool)
-		if !knowsLocalAccess(space.limits) {
-			parameters = withoutLocalAccess(parameters)
-		}
-		answer, err := csi.NewControllerClient(p.Host).GetCapacity(ctx, &csi.GetCapacityRequest{VolumeCapabilities: req.GetVolumeCapabilities(), Parameters: parameters})
+		answer, err := csi.NewControllerClient(p.Host).GetCapacity(ctx, &csi.GetCapacityRequest{VolumeCapabilities: req.GetVolumeCapabilities(), Parameters: d.parametersFor(d.pool)})
 		if status.Code(err) == codes.InvalidArgument || err == nil && d.isServedBy(p, space, caps) {
 			return answer, err
 		}

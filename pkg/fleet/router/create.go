@@ -194,9 +194,6 @@ func (c *creation) nearSource(pools []hosts.Pool) ([]hosts.Pool, error) {
 func (c *creation) send(ctx context.Context, p hosts.Pool, spareBytes int64) (err error) {
 	request := proto.CloneOf(c.request)
 	request.Parameters = c.parametersFor(p.Name)
-	if err := c.router.adaptToHost(ctx, p, request); err != nil {
-		return err
-	}
 	c.response, err = driver.CreateBesideTrash(ctx, csi.NewControllerClient(p.Host), request, spareBytes)
 	if v := c.response.GetVolume(); v != nil && p.Zone != "" {
 		v.AccessibleTopology = []*csi.Topology{{Segments: map[string]string{volume.ZoneKey: p.Zone}}}

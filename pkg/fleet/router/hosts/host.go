@@ -56,7 +56,7 @@ func (h *Host) after(a directory.Answer, cfg Config, q *queue) *Host {
 	case driver != cfg.Driver:
 		next.Reports, next.Err = nil, fmt.Errorf("the host at %s has the driverName %q instead of %q: correct router.pools, or that setting", h.Server, driver, cfg.Driver)
 	case r.RouterPort == 0:
-		next.Err = fmt.Errorf("the host at %s does not accept routers: upgrade Tarn there, and run `tarn join --router`", h.Server)
+		next.Err = fmt.Errorf("the host at %s does not accept routers: run `tarn join --router` there", h.Server)
 	case h.channel != nil && h.channel.port == r.RouterPort:
 		next.channel = h.channel
 	default:

@@ -8,7 +8,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/fleet/router/hosts"
 )
 
-// findLost is unknown to hosts up to version 0.5.0.
 const findLost link.Method[lostRequest, map[string]bool] = "FindLost"
 
 type lostRequest struct {
