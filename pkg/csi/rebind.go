@@ -16,7 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// orderKey is the gRPC metadata with a reassign.Order. An older host ignores it, and refuses the parameter rebind.
+// orderKey is the gRPC metadata with a reassign.Order.
 const orderKey = "tarn-order-bin"
 
 // Rebinding puts a Binder between the sidecars and a controller or a router.

@@ -18,7 +18,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// A router extends three calls with gRPC metadata. An older host ignores these keys.
+// A router extends three calls with gRPC metadata.
 const (
 	// zoneKey has the pool's zone in GetCapacity. The host then adds the trailer limitsKey.
 	zoneKey, limitsKey = "tarn-zone", "tarn-limits-bin"

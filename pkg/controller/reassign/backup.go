@@ -6,7 +6,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 )
 
-// Backup holds the facts about a Candidate that come from a repository. A host of version 0.4.0 sends none.
+// Backup holds the facts about a Candidate that come from a repository.
 type Backup struct {
 	Standing Standing `json:"standing,omitempty"`
 	// Installation is a name, or else identifies a cluster or host.
@@ -22,15 +22,11 @@ type Backup struct {
 	// Data is the restic snapshot of the newest undamaged backup. Suspicion is its catalog.Entry.Suspicion.
 	Data      string `json:"data,omitempty"`
 	Suspicion string `json:"suspicion,omitempty"`
-	// Overdue is the time by which a living host would have made the next backup. Only version 0.5.0 reads it.
-	Overdue time.Time `json:"overdue,omitzero"`
 	// Skipped is the time of a newer, damaged backup. Ahead is that of a newer backup of another claim in the namespace.
 	Skipped time.Time `json:"skipped,omitzero"`
 	Ahead   time.Time `json:"ahead,omitzero"`
 	// IsDamaged is true if all backups are damaged.
 	IsDamaged bool `json:"damaged,omitempty"`
-	// IsCopy is true for a restored volume whose backups all have the same data. Only version 0.5.0 reads it.
-	IsCopy bool `json:"copy,omitempty"`
 	// Lacks names the files that the newest backup lacks. A restored volume can lack files too.
 	Lacks string `json:"lacks,omitempty"`
 	// Loss is record.Evicted or record.Expired if a pool remembers the end of the volume, and Deleted the time of its deletion.

@@ -45,7 +45,7 @@ type Order struct {
 	Replaces  []string `json:"replaces,omitempty"`
 	// Turn becomes the turn in the volume's assignment.
 	Turn int `json:"turn,omitempty"`
-	// Seen has the choices and the clusters that the claim's choice replaces and continues. Version 0.5.0 omits it.
+	// Seen has the choices and the clusters that the claim's choice replaces and continues.
 	Seen record.Choice `json:"seen,omitzero"`
 	// Take is nil for a new volume.
 	Take *Candidate `json:"take,omitempty"`

@@ -291,10 +291,16 @@ func TestInterruptedRebindFromABackup(t *testing.T) {
 // The tests below send orders that are out of date when they reach the host.
 
 func (h *host) orderFor(c *claims.Cluster, name string) reassign.Order {
-	a, err := c.Host.Ask(h.T.Context(), source.Query{Search: source.Backups, Pool: "tank", Cluster: c.Name, Owner: volume.Owner{Namespace: "shop", Claim: "data", Volume: name}})
+	a, err := c.Host.Ask(h.T.Context(), source.Query{Search: source.Backups, WithUnsaved: true, Pool: "tank", Cluster: c.Name, Owner: volume.Owner{Namespace: "shop", Claim: "data", Volume: name}})
 	rig.Must(h.T, err)
 	newest := slices.MaxFunc(a.Candidates, func(a, b reassign.Candidate) int { return a.Time.Compare(b.Time) })
 	return reassign.Order{Cluster: c.Name, IsChecked: true, Turn: 1, Replaces: []string{newest.UUID}, Take: &newest}
+}
+
+func TestARouterBeforeVersion060GetsNoBackups(t *testing.T) {
+	c := newHost(t).backUpClaim(nfs)
+	_, err := c.Host.Ask(t.Context(), source.Query{Search: source.Backups, Pool: "tank", Cluster: c.Name, Owner: volume.Owner{Namespace: "shop", Claim: "data"}})
+	rig.WantKind(t, err, fault.Unavailable, "older than version 0.6.0")
 }
 
 func TestALaterClaimGetsNoResultOfAnEarlierSearch(t *testing.T) {
@@ -303,7 +309,7 @@ func TestALaterClaimGetsNoResultOfAnEarlierSearch(t *testing.T) {
 	c.Connect(h.Env, h.backups, 10*time.Millisecond)
 	_, answer := h.repo.Stall("list")
 	ask := func(name string) (source.Answer, error) {
-		return c.Host.Ask(t.Context(), source.Query{Search: source.Backups, Pool: "tank", Cluster: c.Name, Owner: volume.Owner{Namespace: "shop", Claim: "data", Volume: name}})
+		return c.Host.Ask(t.Context(), source.Query{Search: source.Backups, WithUnsaved: true, Pool: "tank", Cluster: c.Name, Owner: volume.Owner{Namespace: "shop", Claim: "data", Volume: name}})
 	}
 	_, err := ask("pvc-2")
 	rig.WantKind(t, err, fault.Unavailable, "has not answered yet")

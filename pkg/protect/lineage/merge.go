@@ -29,7 +29,7 @@ func Merge(list Volumes) (merged Volumes) {
 		return cmp.Or(cmp.Compare(a.UUID, b.UUID), cmp.Compare(rank(a), rank(b)), b.Time.Compare(a.Time), cmp.Compare(precedence(a), precedence(b)))
 	})
 	for _, c := range list {
-		c.Choice = c.Choice.OrImplied(c.Assignment) // a host of version 0.5.0 sends none
+		c.Choice = c.Choice.OrImplied(c.Assignment)
 		if len(merged) == 0 || merged[len(merged)-1].UUID != c.UUID || IsAtHand(c) {
 			merged = append(merged, c)
 			continue

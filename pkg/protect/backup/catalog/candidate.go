@@ -23,7 +23,6 @@ func (v View) Candidate(all Series, at time.Time) reassign.Candidate {
 			Changed: usable.changed(), IsDamaged: len(usable) == 0, Data: usable.Newest().Data, Suspicion: usable.Newest().Suspicion(),
 		},
 	}
-	s.addLegacy(&c.Backup)
 	c.Backup.IsNamed = v.Installation != "" && c.Backup.Installation == v.Installation
 	c.Choice = v.LastChoice(c.UUID, at).Choice.OrImplied(newest.assignment())
 	if c.Choice.Number == 0 && !v.origins[c.UUID].clusters[c.Choice.Cluster] { // a copy of version 0.4.0 has only inherited it
@@ -109,7 +108,7 @@ func (v View) Prepare(b Backup, o volume.Owner) (choice record.Choice) {
 	return choice.Continuing(cluster).Continuing(v.continued(cluster, source.Continues...)...)
 }
 
-// Find returns the backups of a Candidate. An older router does not pass its installation on.
+// Find returns the backups of a Candidate.
 func (c *Catalog) Find(uuid, installation string) Series {
 	parts := c.series[uuid].byInstallation()
 	for _, s := range parts {

@@ -36,6 +36,9 @@ func (h *Host) findBackups(ctx context.Context, q Query) (a Answer, _ error) {
 	if len(targets) == 0 {
 		return a, nil
 	}
+	if !q.WithUnsaved && !q.AcceptsRecent { // such a router would misjudge the answer
+		return a, fault.New(fault.Unavailable, "the router is older than version 0.6.0: upgrade it")
+	}
 	// The key includes the name of the request, so a later claim never gets an old result.
 	key, state := fmt.Sprintf("find %s %s %s %s", q.Pool, q.Cluster, q.Owner, q.Owner.Volume), "backup target "+strings.Join(targets, " or ")+" has not answered yet"
 	list, err := h.searches.do(ctx, key, state+": if this lasts, run `tarn backup list`", func(ctx context.Context, _ func(string)) ([]reassign.Candidate, error) {
@@ -43,15 +46,9 @@ func (h *Host) findBackups(ctx context.Context, q Query) (a Answer, _ error) {
 	})
 	a.HasTarget = q.Target == "" || slices.Contains(targets, q.Target)
 	for _, c := range list {
-		// A router of version 0.4.0 sends no cluster, and would take any candidate.
-		switch s := c.Backup.Standing; {
-		case q.Cluster == "" && s == reassign.Unconfirmed && len(a.Candidates) == 0:
-			return a, UnconfirmedError(c)
-		case q.Cluster == "" && (s.IsUncertain() || c.Backup.Lacks != ""):
-			return a, fault.New(fault.Unavailable, "only a newer router can judge the backups of %s: upgrade the router", lineage.Describe(c))
-		case s == reassign.Unconfirmed, s == reassign.Foreign:
+		if s := c.Backup.Standing; s == reassign.Unconfirmed || s == reassign.Foreign {
 			a.Others = append(a.Others, c)
-		default:
+		} else {
 			a.Candidates = append(a.Candidates, c)
 		}
 	}

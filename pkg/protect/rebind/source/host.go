@@ -40,22 +40,22 @@ type Query struct {
 	Owner  volume.Owner `json:"owner"`
 	// Target is the backup target of the claim, or empty. All targets are searched.
 	Target string `json:"target,omitempty"`
-	// Cluster is the ID of the caller's cluster, in a search for Backups. Version 0.4.0 omits it.
+	// Cluster is the ID of the caller's cluster, in a search for Backups.
 	Cluster string `json:"cluster,omitempty"`
-	// WithExpired adds the expired volumes to Find and FindThoroughly. An older router would try to take them.
+	// WithExpired adds the expired volumes to Find and FindThoroughly.
 	WithExpired bool `json:"withExpired,omitempty"`
-	// WithUnsaved adds the chosen volumes without a backup to Backups. Version 0.5.0 could not judge them.
+	// WithUnsaved adds the chosen volumes without a backup to Backups.
 	WithUnsaved bool `json:"withUnsaved,omitempty"`
 	// AcceptsRecent lets Backups use a reading of the targets from the last minutes.
 	AcceptsRecent bool `json:"acceptsRecent,omitempty"`
-	// Holding applies to Find, FindThoroughly and Hold. Version 0.5.0 ignores it.
+	// Holding applies to Find, FindThoroughly and Hold.
 	Holding reassign.Holding `json:"holding,omitempty"`
 }
 
 // Answer is a definite result.
 type Answer struct {
 	Candidates []reassign.Candidate `json:"candidates"`
-	// Others has the backups of other installations, and data without a receipt. Version 0.4.0 ignores them.
+	// Others has the backups of other installations, and data without a receipt.
 	Others []reassign.Candidate `json:"others,omitempty"`
 	// HasTarget is true if the host has the target of the query.
 	HasTarget bool `json:"hasTarget,omitempty"`

@@ -6,8 +6,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 )
 
-// This file computes the fields of an order by which version 0.5.0 ranks a claim's volumes. Its hosts need them, and so
-// does a downgrade. catalog/legacy.go has the fields of an answer.
+// This file computes the fields of an order that show what the search has found. With them, a host refuses the order if
+// the claim has got a further volume since then.
 
 // seenUUIDs lists the volumes that the claim's volume replaces, and then those that they have replaced.
 func (s *search) seenUUIDs() []string {
@@ -24,7 +24,7 @@ func (s *search) seenUUIDs() []string {
 	return seen.Predecessors
 }
 
-// nextTurn exceeds the turns of the claim's volumes. This version only reads whether a turn is set, which shows a search.
+// nextTurn exceeds the turns of the claim's volumes. A stored turn shows that a search has chosen the volume.
 func (s *search) nextTurn() int {
 	last := 0
 	for _, c := range s.local {
