@@ -33,8 +33,7 @@ type RestoreRequest struct {
 	DryRun bool      `json:"dryRun,omitempty"`
 	// Incomplete accepts a backup that lacks files.
 	Incomplete bool `json:"incomplete,omitempty"`
-	// Salvages also accepts a damaged backup, and omits its lost data. An older daemon would ignore the field, so such a
-	// request has its own calls.
+	// Salvages also accepts a damaged backup, and omits its lost data. Such a request has its own calls.
 	Salvages bool `json:"salvage,omitempty"`
 	// If To is set, Restore copies Paths into that new directory of the host, and makes no volume.
 	To    string   `json:"to,omitempty"`
@@ -217,7 +216,7 @@ func (r *Result) choose(v catalog.View, claims [][]catalog.Series, req RestoreRe
 // makesCopies reports whether the originals can live on beside the new volumes. Only then can they get newer backups.
 func (req RestoreRequest) makesCopies() bool { return req.As != "" || req.Pool != "" }
 
-// isRepeatable reports whether a repetition of the command can be recognized. An older command sends a time without its text.
+// isRepeatable reports whether a repetition of the command can be recognized. That needs the text of its time.
 func (req RestoreRequest) isRepeatable() bool {
 	return req.makesCopies() && (req.At.IsZero() || req.TypedAt != "")
 }

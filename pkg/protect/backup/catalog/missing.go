@@ -47,17 +47,6 @@ func newestBackups(receipts map[string]Receipt) map[string]*Backup {
 	return newest
 }
 
-// Split returns the receipts to save for r. Incomplete backups get their own, because version 0.4.0 does not read
-// them, and would drop them when it rewrites a receipt.
-func (r Receipt) Split() []Receipt {
-	complete, incomplete := partition(r.Backups)
-	if len(complete) == 0 || len(incomplete) == 0 {
-		return []Receipt{r}
-	}
-	r.Backups = complete
-	return []Receipt{r, {Backups: incomplete}}
-}
-
 func partition(list []Backup) (complete, incomplete []Backup) {
 	for _, b := range list {
 		if b.IsComplete() {

@@ -36,22 +36,19 @@ func TestIncompleteBackupsExpireNoCompleteOne(t *testing.T) {
 	}
 }
 
-func TestOlderVersionSeesNoIncompleteBackup(t *testing.T) {
+func TestIncompleteBackupsAreStoredApart(t *testing.T) {
 	r, err := Decode(golden)
 	must(t, err)
 	complete, incomplete := r.Backups[0], r.Backups[0]
 	incomplete.Missing = volume.Missing{Files: []string{"/a"}, HasMore: true}
-	parts := Receipt{Format: format, Backups: []Backup{incomplete, complete}}.Split()
-	for i, want := range []Backup{complete, incomplete} {
-		content, err := parts[i].Encode()
-		must(t, err)
-		var older struct{ Backups []any }
-		must(t, json.Unmarshal(content, &older))
-		got, err := Decode(content)
-		must(t, err)
-		if len(older.Backups) != 1-i || !reflect.DeepEqual(got.Backups, []Backup{want}) {
-			t.Errorf("receipt %d is %s", i, content)
-		}
+	content, err := Receipt{Backups: []Backup{incomplete, complete}}.Encode()
+	must(t, err)
+	var lists struct{ Backups, Incomplete []any }
+	must(t, json.Unmarshal(content, &lists))
+	got, err := Decode(content)
+	must(t, err)
+	if len(lists.Backups) != 1 || len(lists.Incomplete) != 1 || !reflect.DeepEqual(got.Backups, []Backup{complete, incomplete}) {
+		t.Errorf("the receipt is %s", content)
 	}
 	if _, err := Decode([]byte(strings.Replace(string(golden), `"backups"`, `"incomplete"`, 1))); err == nil {
 		t.Error("an incomplete backup without names passes for complete")

@@ -168,8 +168,8 @@ type Verification struct {
 	Replaces []string `json:"replaces,omitempty"`
 }
 
-// stored is the form of a Receipt in a repository. Its field Backups has only the complete backups, so that neither
-// version 0.4.0 nor a user of restic alone mistakes an incomplete backup for a complete one.
+// stored is the form of a Receipt in a repository. Its field Backups has only the complete backups, so that
+// no user of restic alone mistakes an incomplete backup for a complete one.
 type stored struct {
 	Receipt
 	Incomplete []Backup `json:"incomplete,omitempty"`

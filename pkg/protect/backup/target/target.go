@@ -175,12 +175,8 @@ func (t *Target) read(ctx context.Context, s restic.Snapshot) (catalog.Receipt, 
 
 // Save adds a receipt.
 func (t *Target) Save(ctx context.Context, r catalog.Receipt) error {
-	for _, part := range r.Split() {
-		if _, err := t.save(ctx, part); err != nil {
-			return err
-		}
-	}
-	return nil
+	_, err := t.save(ctx, r)
+	return err
 }
 
 func (t *Target) save(ctx context.Context, r catalog.Receipt) (id string, err error) {
