@@ -33,8 +33,6 @@ const (
 	WasReplaced TrashReason = "replaced"
 	// WasDiscarded means that a user has given up a restored copy.
 	WasDiscarded TrashReason = "discarded"
-	// HasVanished means that a standby no longer finds the volume on its source.
-	HasVanished TrashReason = "vanished"
 )
 
 // Setting returns the property that stores m.

@@ -18,6 +18,9 @@ import (
 
 // admit returns an error unless a sender may overwrite this host's copy.
 func (p *Pool) admit(ctx context.Context, l local, sender state) error {
+	if err := sender.checkVersion("sender"); err != nil {
+		return err
+	}
 	refuse := func(format string, args ...any) error { return fault.New(fault.Precondition, format, args...) }
 	own, theirs := l.role, sender.Role
 	switch {

@@ -63,7 +63,7 @@ func mayBeNewer(standby record.Role, sender state) bool {
 	switch {
 	case theirs.Generation > standby.Generation:
 		return false
-	case sender.ListsRounds && standby.Round != "" && !manifest.HasReached(theirs.Rounds, standby.Round):
+	case standby.Round != "" && !manifest.HasReached(theirs.Rounds, standby.Round):
 		return true
 	}
 	return !theirs.Supersedes(standby.Lineage) && (standby.Source != sender.ParentGUID || standby.SourceRevision > theirs.Revision)

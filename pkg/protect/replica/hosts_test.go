@@ -63,8 +63,6 @@ type host struct {
 	purpose atomic.Int64
 	// pressure is nil if the pool has its headroom.
 	pressure atomic.Pointer[room.Pressure]
-	// hidesBookmarks lists the pool as version 0.5.0 does.
-	hidesBookmarks bool
 	// stop ends the daemon.
 	stop func()
 

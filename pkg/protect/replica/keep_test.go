@@ -11,11 +11,8 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
-	"github.com/tarn-csi/tarn/pkg/protect/replica/manifest"
-	"github.com/tarn-csi/tarn/pkg/protect/replica/receive"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/poll"
 )
@@ -153,26 +150,19 @@ func TestDeletionThatAPromotionHasUndoneIsForgotten(t *testing.T) {
 	b.wantData("share", "share")
 }
 
-func TestVolumesOfAnOlderSenderStayForSevenDays(t *testing.T) {
+// Version 0.6.0 has put a volume into the standby's trash if its sender did not list its deletions.
+func TestAnUnexplainedVolumeStaysUntilItExpires(t *testing.T) {
 	a, b := newFakeHosts(t)
 	a.create("share")
 	a.sync()
-	tombstone := record.TombstoneDir + "/share." + record.UUIDOf(b.get("share"))
-	emptyRound := func() {
-		c := receive.Copy{ZFS: b, Parent: b.parent, Memory: new(receive.Memory), Log: quiet.Logger()}
-		round, err := c.Prepare(t.Context(), b.fake().Peek(b.parent), manifest.Manifest{})
-		b.must(err)
-		_, err = round.Commit(t.Context())
-		b.must(err)
-	}
-	emptyRound()
-	emptyRound()
+	a.lose("share")
+	b.set("share", "tarn:vanished=unexplained")
+	b.set("share", `tarn:deleted={"until":"2999-01-01T00:00:00Z"}`)
+	tombstone := b.trash("share")
+	a.must(a.pool.Sync(t.Context()))
 	b.wantData(tombstone, "share")
-	if mark := record.ReadTrashMark(b.get(tombstone)); mark == nil || mark.Until.Sub(mark.At) != 7*24*time.Hour {
-		t.Fatalf("the mark of the trash is %v", mark)
-	}
 	b.set(tombstone, `tarn:deleted={"until":"2020-01-01T00:00:00Z"}`)
-	emptyRound()
+	a.must(a.pool.Sync(t.Context()))
 	b.wantData(tombstone, "")
 }
 

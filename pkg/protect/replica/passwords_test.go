@@ -1,7 +1,6 @@
 package replica_test
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -38,12 +37,4 @@ func TestAMigrationNeedsTheCurrentPasswords(t *testing.T) {
 		t.Errorf("got %+v", s)
 	}
 	a.must(a.migrate(t.Context(), time.Minute))
-}
-
-func TestAnOlderTargetGetsOnlyAReminderOfThePasswords(t *testing.T) {
-	a, b := newHostsWithAPassword(t)
-	b.poseAsOlder()
-	if s := a.survey(); len(s.Obstacles) > 0 || !strings.Contains(strings.Join(s.LeftBehind, ""), "copy the folder chap") {
-		t.Errorf("got %+v", s)
-	}
 }

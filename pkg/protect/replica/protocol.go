@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 
+	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/protect/replica/manifest"
 	"github.com/tarn-csi/tarn/pkg/protect/replica/peer"
@@ -19,8 +20,7 @@ const (
 	takeOver peer.Method[envelope[handover], none]               = "v1/take-over"
 	join     peer.Method[envelope[state], state]                 = "v1/join"
 
-	// Version 0.3.0 lacks these calls. Unlike getState, describe does not count as a sign that the caller is active,
-	// so it delays no promotion.
+	// Unlike getState, describe does not count as a sign that the caller is active, so it delays no promotion.
 	describe peer.Method[envelope[detail], description]  = "v1/describe"
 	restore  peer.Method[envelope[offer], manifest.Plan] = "v1/restore"
 )
@@ -43,13 +43,20 @@ type state struct {
 	Mountpoint string `json:"mountpoint,omitempty"`
 	// Identity holds the settings that must be equal on both hosts.
 	Identity map[string]string `json:"identity,omitempty"`
-	// ListsRounds and KeepsScheduled are false for version 0.3.0.
-	ListsRounds    bool `json:"listsRounds,omitempty"`
-	KeepsScheduled bool `json:"keepsScheduled,omitempty"`
-	// ComparesPasswords is false up to version 0.5.0, which detects a missing password only after a migration's first round.
+	// These three are always true, because version 0.6.0 would otherwise skip checks and omit scheduled snapshots.
+	ListsRounds       bool `json:"listsRounds,omitempty"`
+	KeepsScheduled    bool `json:"keepsScheduled,omitempty"`
 	ComparesPasswords bool `json:"comparesPasswords,omitempty"`
-	// KnowsPublicationIDs is false up to version 0.6.0, which would shut out the nodes whose publications have an ID.
+	// KnowsPublicationIDs is false for version 0.6.0, which would shut out the nodes whose publications have an ID.
 	KnowsPublicationIDs bool `json:"knowsPublicationIDs,omitempty"`
+}
+
+// checkVersion refuses a host whose version would lose data in a round or a migration.
+func (s state) checkVersion(role string) error {
+	if s.PoolGUID != "" && !s.ComparesPasswords {
+		return fault.New(fault.Precondition, "the %s is older than version 0.6.0: upgrade Tarn there", role)
+	}
+	return nil
 }
 
 // proposal describes a migration that has not begun.

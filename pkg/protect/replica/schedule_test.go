@@ -98,18 +98,20 @@ func TestStreamsKeepTheirSnapshotsFromExpiring(t *testing.T) {
 	b.wantData(hourly("share", 5), "5")
 }
 
-// poseAsOlder puts a relay before the daemon until its next start. Like version 0.3.0, the relay lacks
-// the fields keepsScheduled, knowsPublicationIDs and passwords, and the call describe.
-func (h *host) poseAsOlder() {
+// omitField puts a relay before the daemon until its next start. The relay hides a field of the requests or the
+// answers, like an earlier version that lacks it.
+func (h *host) omitField(inRequests bool, name string) {
 	files, err := certs.Open(h.certs, quiet.Logger())
 	h.must(err)
 	daemon := peer.Client{Address: h.listener.Load().(string), TLS: files.Client(h.address.String()), Dial: new(net.Dialer).DialContext}
 	relay := &peer.Server{Hosts: []netip.Addr{netip.MustParseAddr("127.0.0.1")}, TLS: files.HostServer(), Log: quiet.Logger()}
-	for _, m := range []peer.Method[json.RawMessage, json.RawMessage]{"v1/state", "v1/join", "v1/inspect", "v1/prepare", "v1/stream", "v1/commit"} {
+	for _, m := range []peer.Method[json.RawMessage, json.RawMessage]{"v1/state", "v1/join", "v1/inspect", "v1/describe", "v1/prepare", "v1/stream", "v1/commit"} {
 		m.Handle(relay, func(ctx context.Context, c peer.Call[json.RawMessage]) (json.RawMessage, error) {
-			answer, err := m.Call(ctx, daemon, bytes.ReplaceAll(c.Request, []byte(`"passwords"`), []byte(`"unknown"`)), c.Data)
-			answer = bytes.ReplaceAll(answer, []byte("knowsPublicationIDs"), []byte("missing"))
-			return bytes.ReplaceAll(answer, []byte("keepsScheduled"), []byte("unknown")), err
+			if inRequests {
+				return m.Call(ctx, daemon, bytes.ReplaceAll(c.Request, []byte(name), []byte("unknown")), c.Data)
+			}
+			answer, err := m.Call(ctx, daemon, c.Request, c.Data)
+			return bytes.ReplaceAll(answer, []byte(name), []byte("unknown")), err
 		})
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -120,26 +122,33 @@ func (h *host) poseAsOlder() {
 	h.t.Cleanup(func() { h.must(errors.Join(<-ended, files.Close())) })
 }
 
-func TestAnOlderStandbyGetsScheduledSnapshotsOnlyAfterItsUpgrade(t *testing.T) {
-	a, b := newFakeHosts(t)
-	b.poseAsOlder()
-	a.create("share")
-	a.set("share", `tarn:policy={"snapshots":"hourly=2"}`)
-	a.schedule("share", 1)
-	a.must(a.pool.Sync(t.Context()))
-	a.wantStreams(1, 0, 0)
-	wantError(t, a.migrate(t.Context(), time.Hour), "upgrade Tarn there")
+func TestAHostBeforeVersion060IsRefused(t *testing.T) {
+	for _, role := range []string{"sender", "receiver"} {
+		a, b := newFakeHosts(t)
+		b.omitField(role == "sender", "comparesPasswords")
+		a.create("share")
+		wantError(t, a.pool.Sync(t.Context()), "the "+role+" is older than version 0.6.0")
+		a.wantStreams(0, 0, 0)
+	}
+}
 
-	b.start()
-	a.schedule("share", 2)
-	a.must(a.pool.Sync(t.Context()))
-	a.wantStreams(0, 2, 0)
-	b.wantData(hourly("share", 2), "2")
+func TestVersion060GetsItsFlags(t *testing.T) {
+	a, _ := newFakeHosts(t)
+	files, err := certs.Open(a.certs, quiet.Logger())
+	a.must(err)
+	daemon := peer.Client{Address: a.listener.Load().(string), TLS: files.Client(a.address.String()), Dial: new(net.Dialer).DialContext}
+	state, err := peer.Method[map[string]string, map[string]any]("v1/state").Call(t.Context(), daemon, map[string]string{"pool": "tank"}, nil)
+	a.must(errors.Join(err, files.Close()))
+	for _, flag := range []string{"listsRounds", "keepsScheduled", "comparesPasswords"} {
+		if state[flag] != true {
+			t.Errorf("%s is %v", flag, state[flag])
+		}
+	}
 }
 
 func TestNoMigrationToAHostThatWouldShutTheNodesOut(t *testing.T) {
 	a, b := newFakeHosts(t)
-	b.poseAsOlder()
+	b.omitField(false, "knowsPublicationIDs")
 	a.create("share")
 	a.set("share", `tarn:node.node-1={"node":"node-1@192.0.2.2","id":1}`)
 	wantError(t, a.migrate(t.Context(), time.Hour), "would shut out the nodes")

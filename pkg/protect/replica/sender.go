@@ -30,8 +30,8 @@ type link struct {
 // connect makes a host follow this one. The caller must hold p.sending.
 func (p *Pool) connect(ctx context.Context, host netip.AddrPort) (*link, error) {
 	other := p.ask(ctx, host)
-	if other.err != nil {
-		return nil, other.err
+	if err := cmp.Or(other.err, other.state.checkVersion("receiver")); err != nil {
+		return nil, err
 	}
 	if err := p.yieldTo(ctx, other.state); err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (p *Pool) connect(ctx context.Context, host netip.AddrPort) (*link, error) 
 // round returns an error unless the copy has every volume afterwards. The result has a name if the round has
 // reached its end.
 func (k *link) round(ctx context.Context, why purpose, progress *send.Progress) (send.Result, error) {
-	k.purpose, k.sender.OmitsScheduled = why, !k.remote.KeepsScheduled
+	k.purpose = why
 	result, err := k.sender.Round(ctx, k, k.local.parent, manifest.PairPrefix(k.own.ParentGUID, k.remote.ParentGUID), progress)
 	return result, cmp.Or(err, manifest.Summarize(result.Problems))
 }
@@ -160,9 +160,6 @@ func (p *Pool) sync(ctx context.Context, host netip.AddrPort, resend string) err
 		return err
 	}
 	k.sender.Resend = resend
-	if resend != "" && !k.remote.ListsRounds {
-		return fault.New(fault.Precondition, "the standby on %s cannot receive a volume again: upgrade Tarn there", host.Addr())
-	}
 	result, err := k.round(ctx, standing, new(send.Progress))
 	if result.Round != "" {
 		p.setConcerns(ofStandby, result.Concerns...)

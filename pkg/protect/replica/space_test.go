@@ -36,11 +36,6 @@ func (h *host) Pressure(context.Context) (room.Pressure, error) {
 	return room.Pressure{}, nil
 }
 
-func (h *host) Tree(ctx context.Context, parent string) ([]zfs.Dataset, error) {
-	list, err := h.storage.Tree(ctx, parent)
-	return slices.DeleteFunc(list, func(d zfs.Dataset) bool { return h.hidesBookmarks && strings.Contains(d.Name, "#") }), err
-}
-
 func (h *host) checkSpace(p room.Pressure) error {
 	h.pressure.Store(&p)
 	defer h.pressure.Store(nil)
@@ -357,19 +352,6 @@ func TestSheddingSurvivesAPowerLossAtEachStep(t *testing.T) {
 		}
 		b.wantData("secret", data)
 	}
-}
-
-func TestOlderVersionSendsAShedVolumeInFull(t *testing.T) {
-	a, b := newFakeHosts(t)
-	a.create("share")
-	data := a.outgrow("share")
-	a.must(a.checkSpace(critical))
-	a.hidesBookmarks = true
-	a.sync()
-	a.wantStreams(1, 0, 0)
-	b.wantData("share", data)
-	a.hidesBookmarks = false
-	a.sync()
 }
 
 func TestForgetEndsTheReportOfShedSnapshots(t *testing.T) {

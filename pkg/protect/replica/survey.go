@@ -63,15 +63,6 @@ func (p *Pool) survey(ctx context.Context, l local, host netip.AddrPort) (Survey
 		return s, err
 	}
 	target, err := call(ctx, p, host, describe, detail{IsFull: true})
-	if len(m.Passwords) > 0 && !target.State.ComparesPasswords {
-		s.LeftBehind = append(s.LeftBehind, "the passwords of chap: secrets: copy the folder chap of the state directory to the target first")
-	}
-	if !target.State.KeepsScheduled && slices.ContainsFunc(volumes, (*record.Volume).HasHadPolicy) {
-		s.LeftBehind = append(s.LeftBehind, "any scheduled snapshots, which later rounds also remove from this host")
-		if slices.ContainsFunc(volumes, func(r *record.Volume) bool { return r.Policy.Protects() }) {
-			s.Obstacles = append(s.Obstacles, "the target would run no schedules or backups: upgrade Tarn there, or turn them off with `tarn protect`")
-		}
-	}
 	if !target.State.KnowsPublicationIDs && slices.ContainsFunc(volumes, hasPublicationIDs) {
 		s.Obstacles = append(s.Obstacles, "the target would shut out the nodes of this version's attachments: upgrade Tarn there")
 	}

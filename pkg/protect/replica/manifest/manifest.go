@@ -24,7 +24,7 @@ type Manifest struct {
 	Parent  map[string]string `json:"parent"`
 	Volumes []Volume          `json:"volumes"`
 	// Notes holds the properties for record.IncomingDir: the lists of destroyed volumes, and the user properties of the
-	// parent. It is nil if the sender has version 0.3.0.
+	// parent.
 	Notes map[string]string `json:"notes,omitzero"`
 	// Resend names a volume that must be sent in full.
 	Resend string `json:"resend,omitempty"`

@@ -17,11 +17,9 @@ import (
 const (
 	// lost marks a volume that Tarn has not destroyed on the sender.
 	lost = "lost"
-	// unexplained marks a volume whose sender does not list its deletions. It is in the trash for unexplainedRetention.
+	// unexplained marks a volume in the trash whose sender did not list its deletions. Only versions up to 0.6.0 set it.
 	unexplained = "unexplained"
 )
-
-const unexplainedRetention = 7 * 24 * time.Hour
 
 func absenceOf(e *manifest.Entry) string {
 	value, _ := e.Own(volume.PropVanished)
@@ -53,41 +51,13 @@ func (r *Round) isDeleted(e *manifest.Entry) bool {
 func (r *Round) markVanished(ctx context.Context, l listing) (changed bool, err error) {
 	for _, e := range l.Tree {
 		mustStay := !r.HasDiverged && r.isAbsent(e) && !r.isDeleted(e)
-		switch {
-		case !mustStay || absenceOf(e) == lost:
-		case r.Manifest.Notes == nil || absenceOf(e) == unexplained:
-			moved, err := r.moveToTrash(ctx, e)
-			r.noteCleanup(e, err)
-			changed = changed || moved
-		default:
+		if mustStay && absenceOf(e) == "" {
 			r.Log.WithField("dataset", e.Name).Error("a volume has vanished from the active host; the standby keeps it")
 			r.noteCleanup(e, r.ZFS.SetAll(ctx, e.Name, []zfs.Setting{{Name: volume.PropVanished, Value: lost}}))
 			changed = true
 		}
 	}
 	return changed, ctx.Err()
-}
-
-// moveToTrash is idempotent. The volume also expires if the copy becomes active.
-func (c Copy) moveToTrash(ctx context.Context, e *manifest.Entry) (changed bool, err error) {
-	if absenceOf(e) == "" {
-		now := time.Now().UTC()
-		mark, err := record.TrashMark{At: now, Until: now.Add(unexplainedRetention), Reason: record.HasVanished}.Setting()
-		if err != nil {
-			return false, err
-		}
-		properties := retiredProperties(e)
-		properties[volume.PropVanished], properties[mark.Name] = unexplained, mark.Value
-		if changed, err = c.setProperties(ctx, e.Dataset, properties); err != nil {
-			return true, err
-		}
-		c.Log.WithField("dataset", e.Name).Info("keeping a volume for seven days, because the sender's version does not list its deletions")
-	}
-	if !volume.ValidComponent(e.Path) {
-		return changed, nil // it is a tombstone
-	}
-	tombstone := record.Layout{Parent: c.Parent}.Tombstone(&record.Volume{ID: volume.ID{Component: e.Path}, UUID: e.UUID(), Dataset: e.Dataset})
-	return true, c.ZFS.Rename(ctx, e.Name, tombstone)
 }
 
 func (c Copy) findVanished(ctx context.Context, name string) (listing, *manifest.Entry, error) {

@@ -115,7 +115,7 @@ func (r *round) describe(e *manifest.Entry, isOrigin map[string]bool) (manifest.
 		deferred, _ := d.Value("defer_destroy")
 		s := manifest.Snapshot{GUID: manifest.GUID(d), Name: manifest.ShortName(d), WrittenBytes: written, DataBytes: d.Bytes("referenced"), IsDeferred: deferred == "on"}
 		s.IsRequired, s.IsOrigin = record.IsMarked(d) && !record.IsHiddenName(s.Name), isOrigin[s.GUID]
-		s.IsScheduled = record.IsScheduled(s.Name) && !r.OmitsScheduled
+		s.IsScheduled = record.IsScheduled(s.Name)
 		if s.IsKept() || s.IsRound() {
 			s.Properties = manifest.PropertiesOf(d)
 			v.Snapshots, written = append(v.Snapshots, s), 0

@@ -54,8 +54,6 @@ type Sender struct {
 	ShareKey func(ctx context.Context, id string) (release func(), err error)
 	// PinSnapshots keeps the named snapshots from expiring, until its next call.
 	PinSnapshots func(names []string)
-	// OmitsScheduled is true if the receiver would never destroy a scheduled snapshot.
-	OmitsScheduled bool
 	// Limiter limits the bytes per second of all streams. It can be nil.
 	Limiter *rate.Limiter
 	// Restarts limits the full streams of failing volumes.
