@@ -62,7 +62,7 @@ func claiming(publicKey []byte, signer certs.Key) applier {
 	}
 }
 
-// withoutProof returns the applier of version 0.4.0.
+// withoutProof returns an applier that only names a public key.
 func withoutProof(publicKey []byte) applier {
 	return func(machines.Proposal) (machines.Application, error) {
 		return machines.Application{PublicKey: publicKey}, nil
@@ -82,7 +82,7 @@ func TestAUsedTokenNeedsThePrivateKey(t *testing.T) {
 		s.must(a.join(request))
 		a.stop()
 		own := a.key()
-		s.has(s.outcomeOf(request, withoutProof(own.Public)), "cannot prove")
+		s.has(s.outcomeOf(request, withoutProof(own.Public)), "does not have the private key")
 		s.has(s.outcomeOf(request, claiming(own.Public, s.newKey())), "does not have the private key")
 		var first atomic.Pointer[machines.Application]
 		replay := func(p machines.Proposal) (machines.Application, error) {
@@ -92,13 +92,6 @@ func TestAUsedTokenNeedsThePrivateKey(t *testing.T) {
 		}
 		s.equal("with the key", s.outcomeOf(request, replay), "admitted")
 		s.has(s.outcomeOf(request, replay), "does not have the private key")
-	})
-}
-
-func TestAMachineWithoutProofCanUseANewToken(t *testing.T) {
-	simulate(t, func(s *site) {
-		r := s.router(oneHost)
-		s.equal("outcome", s.outcomeOf(r.invite(s.host("a")), withoutProof(s.newKey().Public)), "admitted")
 	})
 }
 
@@ -119,7 +112,7 @@ func TestTheKeysGoOnlyToTheConnectionThatGaveTheProof(t *testing.T) {
 		s.pass(time.Second)
 		close(proceed)
 		s.pass(syncTime)
-		s.has(outcome(), "already used")
+		s.has(outcome(), "does not have the private key")
 	})
 }
 

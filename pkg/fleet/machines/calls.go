@@ -78,9 +78,9 @@ type Proposal struct {
 	Settings string    `json:"settings"`
 	// KeyFingerprint identifies the CHAP key that the machine would get. It is empty while no master key exists.
 	KeyFingerprint string `json:"keyFingerprint,omitempty"`
-	// Challenge is a random text for Application.Proof. Version 0.4.0 sends neither.
+	// Challenge is a random text for Application.Proof.
 	Challenge string `json:"challenge,omitempty"`
-	// CA and Overruled are those of the Grant that will follow. Version 0.5.0 sends neither.
+	// CA and Overruled are those of the Grant that will follow.
 	CA        []byte   `json:"ca,omitempty"`
 	Overruled []string `json:"overruled,omitempty"`
 }

@@ -127,7 +127,6 @@ const remedy = "create a new one with `tarn machines invite`"
 var (
 	errUnknownToken = errors.New("the token was replaced, withdrawn or has expired: " + remedy)
 	errUsedToken    = errors.New("the token was already used: " + remedy)
-	errNoProof      = errors.New("the token was already used, and this machine's version of Tarn cannot prove that it has used the token itself: " + remedy)
 )
 
 // shortID returns the part of a token's ID for machines.Machine.Token.
@@ -140,15 +139,8 @@ func (a *Service) hasPartner() bool {
 	})) > 0
 }
 
-// applicant is a machine that has accepted a proposal.
-type applicant struct {
-	publicKey []byte
-	// isProven is true if the machine has shown that it has the private key.
-	isProven bool
-}
-
-// redeem returns the invitation of a token that a machine presents at an address. who is nil before the machine has applied.
-func (s *state) redeem(tokenID, address string, who *applicant) (invitation, error) {
+// redeem returns the invitation of a token that a machine presents at an address. publicKey is nil before the machine has applied.
+func (s *state) redeem(tokenID, address string, publicKey []byte) (invitation, error) {
 	i, isKnown := s.Invitations[tokenID]
 	m := s.Roster.Machine(i.Role, i.Name)
 	// After a restore of etcd, only the record that a host has sent back shows that the token was used.
@@ -164,10 +156,8 @@ func (s *state) redeem(tokenID, address string, who *applicant) (invitation, err
 		return i, fmt.Errorf("the token is for %s at %s: use it there, or %s", i.Name, i.Address, remedy)
 	case s.isWithdrawn(tokenID, i):
 		return i, fmt.Errorf("%s was removed, or has joined with another token: %s", i.Name, remedy)
-	case i.UsedBy != nil && who != nil && !bytes.Equal(i.UsedBy, who.publicKey):
+	case i.UsedBy != nil && publicKey != nil && !bytes.Equal(i.UsedBy, publicKey):
 		return i, errUsedToken
-	case i.UsedBy != nil && who != nil && !who.isProven: // the public key is no secret
-		return i, errNoProof
 	default:
 		return i, s.Roster.Admit(s.Roster.Subject(i.Role, i.Name))
 	}

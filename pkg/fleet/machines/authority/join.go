@@ -106,11 +106,10 @@ func (a *Service) admit(ctx context.Context, conn *grpc.ClientConn, tokenID, add
 	if err != nil {
 		return err
 	}
-	who := &applicant{application.PublicKey, certs.IsProven(application.PublicKey, proposal.Challenge, application.Proof)}
-	if application.Proof != nil && !who.isProven {
+	if !certs.IsProven(application.PublicKey, proposal.Challenge, application.Proof) { // the public key is no secret
 		return errors.New("the machine does not have the private key that it has named")
 	}
-	if _, err := s.redeem(tokenID, address, who); err != nil {
+	if _, err := s.redeem(tokenID, address, application.PublicKey); err != nil {
 		return err
 	}
 	w := machines.Welcome{CHAPKey: key}
@@ -120,7 +119,7 @@ func (a *Service) admit(ctx context.Context, conn *grpc.ClientConn, tokenID, add
 		}
 	}
 	_, err = a.ledger.change(ctx, func(s *state) (err error) {
-		if i, err = s.redeem(tokenID, address, who); err == nil {
+		if i, err = s.redeem(tokenID, address, application.PublicKey); err == nil {
 			w.Grant, err = s.use(tokenID, i, application.PublicKey, w.Authority != nil)
 		}
 		return err
