@@ -31,12 +31,9 @@ func Findings(results status.Results) []Finding {
 	for i, r := range results {
 		list[i] = Finding{Key: r.Key, Volume: r.Volume, Unknown: r.IsUnknown, Reason: string(r.Reason), Message: r.Text()}
 		// All subjects but volumes share one pod, so their events must name them.
-		switch {
-		case r.Volume != nil || r.Subject == "":
-		case r.Reason == "":
+		isNamed := r.Reason != "" && strings.Contains(strings.ReplaceAll(r.Message, `"`, ""), r.Subject)
+		if r.Volume == nil && r.Subject != "" && !isNamed {
 			list[i].Prefix = r.Subject + ": "
-		case !strings.Contains(strings.ReplaceAll(r.Message, `"`, ""), r.Subject):
-			list[i].Message = r.Subject + ": " + r.Text() // a router of version 0.3.0 replaces Prefix
 		}
 	}
 	return list

@@ -23,8 +23,8 @@ func summarized() Sources {
 	}
 }
 
-// The file is the answer of commit b3078b1 for the same state.
-func TestHostsAndRoutersOfVersion030UnderstandASummary(t *testing.T) {
+// The file is an answer of version 0.3.0 for the same state. Version 0.6.0 still reads and sends its fields.
+func TestASummaryKeepsItsFields(t *testing.T) {
 	old := []byte(read(t, "pkg/monitoring/testdata/summary-0.3.0.json"))
 	var received status.Summary
 	var want map[string]any

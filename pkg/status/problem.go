@@ -26,7 +26,7 @@ func (s Severity) Label() string {
 	return "warning"
 }
 
-// Problem is a state that needs an administrator. A host of version 0.3.0 sends only Severity, Summary and Message.
+// Problem is a state that needs an administrator.
 type Problem struct {
 	// Subject is also the name of the line in tarn check, such as "pool tank".
 	Subject  string   `json:"Subject"`
