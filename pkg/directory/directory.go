@@ -43,7 +43,7 @@ type Report struct {
 	// GUID is the pool's GUID. It is empty if the host does not know the GUID.
 	GUID string `json:"guid,omitempty"`
 	// Import changes whenever the host imports the pool. It shows that a new GUID is the result of
-	// `zpool reguid`. It is empty if the pool is absent, and in the reports of older hosts.
+	// `zpool reguid`. It is empty if the pool is absent.
 	Import string `json:"import,omitempty"`
 	// Replaces lists earlier imports of this ZFS pool on other hosts, as results of ImportName.
 	Replaces []string `json:"replaces,omitempty"`
@@ -106,9 +106,9 @@ type Answer struct {
 	Server      string       `json:"server"`
 	Reports     []Report     `json:"reports"`
 	Subscribers []Subscriber `json:"subscribers"`
-	// Fitness is nil unless the host is highly available. Older hosts omit it.
+	// Fitness is nil unless the host is highly available.
 	Fitness *Fitness `json:"fitness,omitempty"`
-	// VisibleZpools is the result of that function on the host. Older hosts omit it.
+	// VisibleZpools is the result of that function on the host.
 	VisibleZpools []string `json:"visibleZpools,omitempty"`
 	// KnowsPublicationIDs is true if the host exports each publication under its own ID. Version 0.6.0 omits it.
 	KnowsPublicationIDs bool `json:"knowsPublicationIDs,omitempty"`

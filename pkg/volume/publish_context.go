@@ -51,11 +51,11 @@ type PublishContext struct {
 	// Format controls whether the node may create a filesystem on a disk.
 	Format Format
 	// Zeroed is true if this is the first publication of a new disk, which contained only zeros at that time.
-	// Older controllers leave it unset, and older nodes ignore it.
+	// Older controllers leave it unset.
 	Zeroed bool
 	// Root is the owner and mode of the root of a disk's new filesystem, or nil for the mkfs defaults.
 	Root *Root
-	// Multipath is true if the node must connect to all portals of a disk at once. Older nodes ignore it.
+	// Multipath is true if the node must connect to all portals of a disk at once.
 	Multipath bool
 
 	// Dataset is set if the node is the storage host and uses the volume directly. Of the fields below, such a context has

@@ -31,7 +31,7 @@ func (s *setup) chooseLayout(ctx context.Context) error {
 		return err
 	}
 	if !volumes.IsDown() || !status.Options.StopAll || !s.hasBothHosts(status) {
-		return errors.New(`cannot split the disks unless both hosts are online and all resources are stopped: follow "Split the disks" in docs/upgrade.md`)
+		return errors.New(`cannot split the disks unless both hosts are online and all resources are stopped: follow "Split the disks" in docs/high-availability.md`)
 	}
 	s.Joined = false
 	return nil

@@ -95,10 +95,10 @@ func (l *Local) nodeObstacle(ctx context.Context, node volume.NodeID) (string, e
 		if isRunning, hasRun := nodes[node.String()]; isRunning || err != nil {
 			return "", err
 		} else if !hasRun {
-			return "node " + node.Name + " is not the storage host, or runs an older Tarn", nil
+			return "node " + node.Name + " is not the storage host", nil
 		}
 	}
-	return "the node service of " + node.Name + " was not running, or is older", ctx.Err()
+	return "the node service of " + node.Name + " was not running", ctx.Err()
 }
 
 // hostOf returns the value of record.Way.Host. A promotion changes it even on the same machine.

@@ -52,7 +52,7 @@ func (pb *Publisher) ensureGrant(ctx context.Context, p *pool.Pool, r *record.Vo
 	if node == "" && (len(r.Publications) == 0 || !pb.cfg.Local.HasGrant(r)) {
 		return nil
 	}
-	// The volume can have both an export and a grant after its records were lost, or after a downgrade.
+	// The volume can have both an export and a grant after its records were lost.
 	if err := removeAnyExport(ctx, r, e); err != nil {
 		return err
 	}

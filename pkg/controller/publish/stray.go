@@ -18,7 +18,7 @@ import (
 // CheckAbandoned checks that an export is safe to remove. It returns an error if the export
 // belongs to a published volume outside the configured parent datasets. Another daemon
 // manages such a volume, and nodes may still be using it. Locks do not always reveal that
-// daemon, because it may be restarting or may be an older version.
+// daemon, because it may be restarting.
 func (pb *Publisher) CheckAbandoned(ctx context.Context, st export.Status) error {
 	name, err := pb.DatasetAt(ctx, st.Source)
 	if err != nil || name == "" {

@@ -15,7 +15,7 @@ import (
 const nodePrefix = "node-"
 
 // Announce shows the controller that a node service runs on this machine, until the result is closed.
-// The proof is a lock, because a file would outlast a downgrade to a version without local access.
+// The proof is a lock, because a file would outlast the node service.
 func (s Store) Announce(nodeID string) (io.Closer, error) {
 	f, err := lock.Open(filepath.Join(s.Dir, nodePrefix+nodeID))
 	if err != nil {

@@ -9,13 +9,13 @@ import (
 )
 
 // Of returns the fitness of a host, given the answers of its directory and of the other host's.
-// An older host cannot report its fitness, which is only a warning.
+// A host without a description of the cluster reports no fitness, which is only a warning.
 func Of(host string, own, other directory.Answer) (f directory.Fitness) {
 	switch {
 	case own.Err != nil:
 		return directory.Fitness{Obstacle: fmt.Sprintf("Tarn does not answer on %s: %v", host, own.Err)}
 	case own.Fitness == nil:
-		f.Warnings = []string{host + " cannot report whether it has ZFS and its keys: upgrade Tarn there, or run `tarn check` there"}
+		f.Warnings = []string{host + " cannot report whether it has ZFS and its keys: run `tarn check` there"}
 	default:
 		f = *own.Fitness
 	}

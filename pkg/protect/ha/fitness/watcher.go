@@ -144,7 +144,7 @@ func (w *Watcher) upkeep(c *ha.Cluster, typo error) (u status.Upkeep) {
 	warn(difference != nil, "%s does not follow the list of hosts: %v", w.Host, difference)
 	warn(w.UsesLastGood, "%s uses its last working configuration: see `journalctl -u tarn` there, correct the file, and restart tarn.service", w.Host)
 	layout, err := fs.ReadFile(w.Root, drbd.Layout{Pool: c.Pool}.File()[1:])
-	warn(err == nil && c.Volumes() > 1 && drbd.IsJoined(string(layout)), `the disks share one DRBD resource, which loses its connection at times: see "Split the disks" in docs/upgrade.md`)
+	warn(err == nil && c.Volumes() > 1 && drbd.IsJoined(string(layout)), `the disks share one DRBD resource, which loses its connection at times: see "Split the disks" in docs/high-availability.md`)
 	return u
 }
 

@@ -264,7 +264,7 @@ func TestStandbyIsRepairedUnderAWriter(t *testing.T) {
 }
 
 // DRBD can drop the connection of this layout at any write (see drbd.Layout), which ends a run.
-// The test then repeats the run, as docs/upgrade.md says, but only if the kernel names that cause.
+// The test then repeats the run, as docs/high-availability.md says, but only if the kernel names that cause.
 func TestOneResourceIsRepairedUnderAWriter(t *testing.T) {
 	p := newPair(t, []int{0, 1})
 	// Without flushes, such drops are rare.
