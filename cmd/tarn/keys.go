@@ -32,7 +32,7 @@ For the keys of iSCSI authentication (CHAP), see "tarn key".`,
   tarn keys rewrap --all`,
 	}
 	c.AddCommand(keysStatusCommand(), keysRewrapCommand(), keysRekeyCommand(), keysVerifyCommand(), keysExportCommand(), keysImportCommand(),
-		keysSaveCommand(), keysRestoreCommand())
+		keysSaveCommand(), keysConfirmCommand(), keysRestoreCommand())
 	return c
 }
 

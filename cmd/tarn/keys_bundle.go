@@ -20,6 +20,8 @@ const keySecretsVariable = "KEY_SECRETS"
 
 func keysSaveCommand() *cobra.Command {
 	c := &cobra.Command{Use: "save", Args: cobra.NoArgs}
+	isUnconfirmed := c.Flags().Bool("unconfirmed", false, "")
+	c.Flags().Lookup("unconfirmed").Hidden = true // for the plugin, which runs `keys confirm` after it has written the file
 	flags := config.Bind(c.Flags())
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		machine, err := openMachine(c, flags, c.PrintErrln)
@@ -30,7 +32,27 @@ func keysSaveCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if *isUnconfirmed {
+			return machine.Send(c.Context(), c.OutOrStdout(), passphrase)
+		}
 		return machine.Save(c.Context(), c.OutOrStdout(), passphrase)
+	}
+	return c
+}
+
+func keysConfirmCommand() *cobra.Command {
+	c := &cobra.Command{Use: "confirm", Short: "Record that the keys on standard input are saved", Hidden: true, Args: cobra.NoArgs}
+	flags := config.Bind(c.Flags())
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		machine, err := openMachine(c, flags, c.PrintErrln)
+		if err != nil {
+			return err
+		}
+		bundle, err := keybundle.Read(c.InOrStdin())
+		if err == nil {
+			machine.Confirm(c.Context(), bundle)
+		}
+		return err
 	}
 	return c
 }

@@ -117,5 +117,5 @@ func (d *daemon) startMembership(background context.Context, hosted *hostDirecto
 }
 
 func (d *daemon) memberHost() member.Host {
-	return member.Host{Settings: d.member.settings, Publisher: d.volumes.Publisher(), Keys: d.member.keys, Log: d.log}
+	return member.Host{Settings: d.member.settings, Publisher: d.volumes.Publisher(), Keys: d.ownKeys, Log: d.log}
 }

@@ -3,10 +3,12 @@ package daemon
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/fleet/machines"
 	"github.com/tarn-csi/tarn/pkg/fleet/machines/keysave"
 	"github.com/tarn-csi/tarn/pkg/status"
@@ -15,7 +17,7 @@ import (
 // saveInterval is the time between two comparisons of the keys with their last save and export.
 const saveInterval = 30 * time.Second
 
-// watchSaves reports the keys that have changed since they were saved or exported.
+// watchSaves reports the keys that were never saved, or have changed since their save or export.
 func (d *daemon) watchSaves(background context.Context) {
 	watcher := d.newSaveWatcher()
 	if watcher == nil && d.volumes == nil {
@@ -56,8 +58,17 @@ func (d *daemon) newSaveWatcher() *keysave.Watcher {
 	return &keysave.Watcher{
 		Last: func(context.Context) (*keysave.Save, error) { return keysave.File{StateDir: d.cfg.StateDir}.Load() },
 		Present: func(context.Context) (keysave.Keys, error) {
-			own, err := d.member.keys()
+			own, err := d.ownKeys()
 			return keysave.Of(d.volumes.Publisher().MasterKey(), map[string]machines.Secrets{"": own}), err
 		},
 	}
+}
+
+// ownKeys returns the keys of a storage host.
+func (d *daemon) ownKeys() (machines.Secrets, error) {
+	own, err := d.member.keys()
+	own.HasEncryptedVolumes = slices.ContainsFunc(d.volumes.Reconciler().Last().Pools, func(p report.Pool) bool {
+		return slices.ContainsFunc(p.Volumes, func(v report.Volume) bool { return v.KeyRecord != "" })
+	})
+	return own, err
 }

@@ -2,7 +2,9 @@ package stored
 
 import (
 	"bytes"
+	"maps"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -87,7 +89,7 @@ func TestSavedKeysMatchTheirHost(t *testing.T) {
 		inBundle, onHost := keysave.Keys{}, keysave.Keys{}
 		rig.Must(f, authority.AddSavedCA(inBundle, saved.Authority))
 		rig.Must(f, authority.AddSavedCA(onHost, must(holder.Export(f.Context()))))
-		if f.same("CA", inBundle, onHost); len(onHost) == 0 {
+		if f.same("CA", slices.Sorted(maps.Keys(inBundle)), slices.Sorted(maps.Keys(onHost))); len(onHost) == 0 {
 			f.Error("the host has no CA")
 		}
 	})

@@ -1,6 +1,7 @@
 package keybundle
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"os"
@@ -19,7 +20,10 @@ func wantUnsaved(t *testing.T, w *keysave.Watcher, want string) {
 	t.Helper()
 	got := ""
 	if unsaved, _ := w.Check(t.Context()); unsaved != nil {
-		_, got, _ = strings.Cut(strings.TrimSuffix(unsaved.Error(), ": run `tarn keys save` into a new file, and keep the earlier one"), "which lacks ")
+		got = strings.TrimSuffix(unsaved.Error(), ": run `tarn keys save` into a new file, and keep the earlier one")
+		if _, names, found := strings.Cut(got, "which lacks "); found {
+			got = names
+		}
 	}
 	if got != want {
 		t.Fatalf("the unsaved keys are %q, want %q", got, want)
@@ -47,7 +51,7 @@ func TestAHostReportsTheKeysThatItsLastSaveLacks(t *testing.T) {
 	s := newHost(t).withKeys("1")
 	w := s.watcher()
 	s.rotateKMS()
-	wantUnsaved(t, w, "") // no save is recorded, as after an upgrade
+	wantUnsaved(t, w, "") // no key protects data yet
 	check(t, s.open().Save(t.Context(), io.Discard, passphrase))
 	wantUnsaved(t, w, "")
 	if record := s.read("last-save.json"); strings.Contains(record, "far1") || strings.Contains(record, s.kmsKey()) {
@@ -65,6 +69,38 @@ func TestAHostReportsTheKeysThatItsLastSaveLacks(t *testing.T) {
 	check(t, os.Remove(s.StateDir+"/near.env"))
 	mentions(t, s.open().Save(t.Context(), io.Discard, passphrase), "incomplete")
 	s.write("near.env", near)
+	wantUnsaved(t, w, "")
+}
+
+func TestKeysThatWereNeverSavedAreReportedOnceTheyProtectData(t *testing.T) {
+	s := newHost(t).withKeys("1")
+	w, hasEncryptedVolumes := s.watcher(), false
+	w.Present = func(context.Context) (keysave.Keys, error) {
+		b := s.save()
+		own := b.Hosts[""]
+		own.HasEncryptedVolumes = hasEncryptedVolumes
+		b.Hosts[""] = own
+		return b.keys()
+	}
+	wantProblem := func(names string) {
+		t.Helper()
+		unsaved, err := w.Check(t.Context())
+		check(t, err)
+		mentions(t, unsaved, "never saved, and encrypted volumes or backups are lost without "+names)
+	}
+	wantUnsaved(t, w, "")
+	check(t, secrets.Seen{StateDir: s.StateDir, Target: "near", Address: "/backups"}.Store(strings.Repeat("a", 64), ""))
+	wantProblem("the backup target near:")
+	hasEncryptedVolumes = true
+	wantProblem("the KMS key 1-")
+
+	// The save counts only after the client has confirmed it.
+	var sent bytes.Buffer
+	check(t, s.open().Send(t.Context(), &sent, passphrase))
+	wantProblem("the KMS key 1-")
+	b, err := Read(io.MultiReader(strings.NewReader(passphrase+"\n"), &sent))
+	check(t, err)
+	s.open().Confirm(t.Context(), b)
 	wantUnsaved(t, w, "")
 }
 

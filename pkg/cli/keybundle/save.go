@@ -29,14 +29,26 @@ var (
 	referencePattern = regexp.MustCompile(`^RESTIC_PASSWORD_(FILE|COMMAND)=.|^\w+_(FILE|CREDENTIALS|CONFIG|CERT)=/`)
 )
 
-// Save writes all keys that it can read. It then returns an error that names the others.
+// Save writes all keys that it can read, and records the save. It then returns an error that names the others.
 func (m Machine) Save(ctx context.Context, out io.Writer, passphrase string) error {
+	return m.save(ctx, out, passphrase, m.Confirm)
+}
+
+// Send is like Save for a client that has yet to store the output. That client then calls Confirm.
+func (m Machine) Send(ctx context.Context, out io.Writer, passphrase string) error {
+	return m.save(ctx, out, passphrase, func(context.Context, Bundle) {})
+}
+
+// Confirm records that the user has a file with the bundle.
+func (m Machine) Confirm(ctx context.Context, b Bundle) { m.recordSave(ctx, b, len(b.Missing) > 0) }
+
+func (m Machine) save(ctx context.Context, out io.Writer, passphrase string, written func(context.Context, Bundle)) error {
 	b := m.collect(ctx)
 	if err := b.Write(out, passphrase); err != nil {
 		return fmt.Errorf("cannot write the keys: %w", err)
 	}
 	m.describe(b)
-	m.recordSave(ctx, b, len(b.Missing) > 0)
+	written(ctx, b)
 	if len(b.Missing) > 0 {
 		return errors.New("the saved keys are incomplete: keep your earlier file, and repeat the command after you have corrected this:\n" + strings.Join(b.Missing, "\n"))
 	}

@@ -25,10 +25,11 @@ func TestReportIsPrivateCompleteAndNew(t *testing.T) {
 func TestKeysUseALocalFile(t *testing.T) {
 	w := newWorld(t)
 	w.input = "secret\r\n"
-	w.expect("keys save k.age", 1, "incomplete")
-	w.expect("keys save missing/k.age", 1, "cannot create", "!ran ") // Tarn would record the save
+	w.expect("keys save k.age", 1, "incomplete", "!keys confirm")
+	w.expect("keys save missing/k.age", 1, "cannot create", "!ran ")
 	w.Replies["save"] = reply{Out: []byte(bundleEnd), Status: 1}
-	w.expect("keys save k.age", 1, ": keys save\n", `input "secret\n"`, "wrote k.age")
+	w.expect("keys save k.age", 1, ": keys save --unconfirmed\n", `input "secret\n"`, "wrote k.age",
+		": keys confirm\n", `input "secret\n`+bundleEnd)
 	w.expect("keys restore k.age", 0, ": keys restore\n", `input "secret\n`+bundleEnd)
 }
 

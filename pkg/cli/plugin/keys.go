@@ -38,11 +38,18 @@ func (c *call) saveKeys(ctx context.Context) error {
 		}
 	}
 	var bundle bytes.Buffer
-	result := c.runTarn(ctx, podexec.Streams{In: strings.NewReader(passphrase + "\n"), Out: &bundle})
+	result := c.runTarn(ctx, podexec.Streams{In: strings.NewReader(passphrase + "\n"), Out: &bundle}, "--unconfirmed")
 	if !hasFinished(result) || !strings.Contains(bundle.String(), bundleEnd) {
 		return cmp.Or(result, errors.New("the saved keys are incomplete: repeat the command"))
 	}
-	return cmp.Or(c.writeNew(file, bundle.Bytes()), result)
+	if err := c.writeNew(file, bundle.Bytes()); err != nil {
+		return err
+	}
+	saved := podexec.Streams{In: io.MultiReader(strings.NewReader(passphrase+"\n"), &bundle), Err: os.Stderr}
+	if status, err := c.target.Run(ctx, []string{"keys", "confirm"}, saved); err != nil || status != 0 {
+		c.note(fmt.Sprintf("warning: the keys are saved, but Tarn has not recorded that: %v", cmp.Or[error](err, exitStatus(status))))
+	}
+	return result
 }
 
 func (c *call) restoreKeys(ctx context.Context) error {

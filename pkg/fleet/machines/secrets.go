@@ -11,6 +11,8 @@ import (
 type Secrets struct {
 	HostKeys
 	Targets []Target `json:"targets,omitempty"`
+	// HasEncryptedVolumes is true if the host's daemon knows a volume with a wrapped key.
+	HasEncryptedVolumes bool `json:"hasEncryptedVolumes,omitempty"`
 	// SharedCA is the content of SharedCAFile.
 	SharedCA []byte `json:"sharedCA,omitempty"`
 	// Unreadable has an error message for each secret that is omitted.

@@ -1,6 +1,6 @@
-// Package keysave records which keys `tarn keys save` and `tarn keys export` have saved, and detects those that have changed since.
+// Package keysave records which keys `tarn keys save` and `tarn keys export` have saved, and detects those that are not saved.
 //
-// It stores only digests. Without a recorded save it reports nothing, because version 0.5.0 has recorded none.
+// It stores only digests.
 package keysave
 
 import (
@@ -18,12 +18,43 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// Keys maps the digest of each key to a description. A digest depends on no host's name, so a key that was
-// saved from one host is also saved for the others. Digests are stored, so their inputs must not change.
-type Keys map[string]string
+// Keys holds keys by their digests. A digest depends on no host's name, so a key that was saved from one host
+// is also saved for the others. Digests are stored, so their inputs must not change.
+type Keys map[string]key
+
+type key struct {
+	description string
+	// protectsData is true if volumes or backups are unreadable without the key.
+	protectsData bool
+}
 
 func (k Keys) add(description, kind string, content ...any) {
-	k[fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendf(nil, "%s %q", kind, content)))] = description
+	k.addProtecting(false, description, kind, content...)
+}
+
+func (k Keys) addProtecting(protectsData bool, description, kind string, content ...any) {
+	digest := fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendf(nil, "%s %q", kind, content)))
+	k[digest] = key{description, protectsData || k[digest].protectsData}
+}
+
+// describe lists the keys that match, or returns "".
+func (k Keys) describe(matches func(digest string) bool) string {
+	var found []string
+	for digest, key := range k {
+		if matches(digest) {
+			found = append(found, key.description)
+		}
+	}
+	slices.Sort(found)
+	return volume.ShortList(slices.Compact(found))
+}
+
+// checkNeverSaved returns an error that names the keys that protect data.
+func (k Keys) checkNeverSaved() error {
+	if names := k.describe(func(digest string) bool { return k[digest].protectsData }); names != "" {
+		return fmt.Errorf("the keys were never saved, and encrypted volumes or backups are lost without %s: run `tarn keys save`", names)
+	}
+	return nil
 }
 
 // Of returns the master key, which can be nil, and the keys of hosts.
@@ -41,10 +72,10 @@ func Of(master chap.Key, hosts map[string]machines.Secrets) Keys {
 func (k Keys) addHost(name string, h machines.Secrets) {
 	ids, _ := provider.KeyIDs(string(h.KMSKeys)) // the provider and the save report a damaged file
 	for _, id := range ids {
-		k.add("the KMS key "+id, "kms", id)
+		k.addProtecting(h.HasEncryptedVolumes, "the KMS key "+id, "kms", id)
 	}
 	for _, t := range h.Targets {
-		k.add("the backup target "+t.Name, "target", t.Repository, t.Entries)
+		k.addProtecting(t.RepositoryID != "", "the backup target "+t.Name, "target", t.Repository, t.Entries)
 		if t.RepositoryID != "" {
 			k.add("the repository's ID of the backup target "+t.Name, "repository", t.RepositoryID)
 		}
@@ -93,16 +124,10 @@ func (s Save) After(earlier *Save) *Save {
 // Check returns an error that names the present keys that the save lacks. A new key can stand in for a lost one,
 // whose last copy is then in the earlier file.
 func (s Save) Check(present Keys) error {
-	var unsaved []string
-	for digest, description := range present {
-		if !slices.Contains(s.Digests, digest) {
-			unsaved = append(unsaved, description)
-		}
-	}
-	if unsaved == nil {
+	unsaved := present.describe(func(digest string) bool { return !slices.Contains(s.Digests, digest) })
+	if unsaved == "" {
 		return nil
 	}
-	slices.Sort(unsaved)
 	return fmt.Errorf("keys have changed since the save of %s, which lacks %s: run `tarn keys save` into a new file, and keep the earlier one",
-		s.Time.UTC().Format(time.RFC3339), volume.ShortList(slices.Compact(unsaved)))
+		s.Time.UTC().Format(time.RFC3339), unsaved)
 }

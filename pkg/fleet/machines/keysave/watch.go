@@ -17,22 +17,22 @@ type Watcher struct {
 	seen Keys
 }
 
-// Check returns the result of Save.Check. It reads no key unless a save is recorded. Whatever it cannot read
-// counts as unchanged since the last call, so that a silent host does not end a problem.
+// Check returns the result of Save.Check or, without a recorded save, an error for the keys that protect data.
+// Whatever it cannot read counts as unchanged since the last call, so that a silent host does not end a problem.
 func (w *Watcher) Check(ctx context.Context) (unsaved, unreadable error) {
 	last, err := w.Last(ctx)
-	if err == nil && !reflect.DeepEqual(last, w.last) {
-		w.last, w.seen = last, nil // a key that was seen before this save may have been replaced since
-	}
-	if w.last == nil {
-		return nil, err
-	}
 	if err == nil {
+		if !reflect.DeepEqual(last, w.last) {
+			w.last, w.seen = last, nil // a key that was seen before this save may have been replaced since
+		}
 		var present Keys
 		if present, err = w.Present(ctx); err == nil || w.seen == nil {
 			w.seen = Keys{}
 		}
 		maps.Copy(w.seen, present)
+	}
+	if w.last == nil {
+		return w.seen.checkNeverSaved(), err
 	}
 	return w.last.Check(w.seen), err
 }
