@@ -48,6 +48,7 @@ func (h *host) withFile(text, commands string) {
 func TestPassword(t *testing.T) {
 	s := newStore(t)
 	check(t, os.RemoveAll(s.dir), os.Mkdir(s.dir, 0o700))
+	s.settings = "installation: production"
 	h := newHost(t, s.serveS3())
 	check(t, os.WriteFile(h.pool.Dir+"/offsite.env", []byte(strings.Replace(secrets, password, "replace-with-a-long-password", 1)), 0o600))
 	h.refuses("backup init", "because RESTIC_PASSWORD is a placeholder")

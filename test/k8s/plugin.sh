@@ -29,7 +29,7 @@ ip link set "${1##*/}" up
 ip address replace 10.99.0.15/24 dev "${1##*/}"
 apt install -y /root/tarn.deb </dev/null
 mv /root/offsite.env /etc/tarn
-echo 'backup: {targets: [{name: offsite, repository: "s3:http://10.99.0.1:9000/backups", secrets: /etc/tarn/offsite.env}]}' >>/etc/tarn/tarn.yaml
+echo 'backup: {targets: [{name: offsite, repository: "s3:http://10.99.0.1:9000/backups", secrets: /etc/tarn/offsite.env, installation: production}]}' >>/etc/tarn/tarn.yaml
 SCRIPT
   } >&2 &
   ssh storage-1 nft delete table inet tarn

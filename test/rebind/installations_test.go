@@ -172,7 +172,7 @@ func TestANewTrialDoesNotForgetProduction(t *testing.T) {
 			withOrders(t, "", func(s *site) {
 				s.sleep(2)
 				trial := s.newSite(name)
-				trial.gets("", "orders")
+				trial.chooses("orders")
 				trial.write("trial")
 				trial.mustSpare(s.uuid())
 			})
@@ -190,7 +190,7 @@ func TestANewStagingSparesTheAncestorOfANamedProduction(t *testing.T) {
 				first := s.uuid()
 				s.installation = "production"
 				s.loseSite()
-				s.gets("", "orders")
+				s.chooses("orders")
 				s.write("work")
 				s.sleep(30)
 				test(s.newSite("staging"), first)

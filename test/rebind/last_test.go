@@ -2,6 +2,7 @@ package rebind
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -34,9 +35,30 @@ func (s *site) gets(annotation, text string, words ...string) {
 	s.wantClaim(text, words...)
 }
 
+// chooses is like gets for the unnamed backups of another cluster. The claim must wait, and gets the answer that its error offers.
+func (s *site) chooses(text string, words ...string) {
+	s.t.Helper()
+	err := s.try(s.request(s.newName("pvc")), "")
+	offer := regexp.MustCompile("no name connects .* --from ([^`]+)`").FindStringSubmatch(fmt.Sprint(err))
+	if offer == nil {
+		s.t.Fatalf("the claim must wait for a choice, but has the error %v", err)
+	}
+	s.gets(volume.RebindFrom+offer[1], text, words...)
+}
+
+// getsAfterALostSite needs a choice only if the installation has no name.
+func (s *site) getsAfterALostSite(text string) {
+	s.t.Helper()
+	if s.installation == "" {
+		s.chooses(text)
+	} else {
+		s.gets("", text)
+	}
+}
+
 func (s *site) wantClaim(text string, words ...string) {
 	s.t.Helper()
-	events := strings.ReplaceAll(s.cluster.Event, warnedOfCluster, "") // each lost site without a name has this warning
+	events := strings.ReplaceAll(s.cluster.Event, warnedOfCluster, "") // each restored copy from a site without a name has this warning
 	if s.read() != text || len(words) == 0 && strings.Contains(events, warned) {
 		s.t.Fatalf("the claim has %q and the events %q, want %q", s.read(), s.cluster.Event, text)
 	}
@@ -125,7 +147,7 @@ func TestAnUnusedCopyNeverBeatsLaterWrites(t *testing.T) {
 		"trash":     func(s *site) { s.deleteClaim(); s.sleep(9) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withOrders(t, "", func(s *site) {
+			withOrders(t, "production", func(s *site) {
 				s.mustRestore(time.Time{})
 				s.write("work")
 				s.sleep(90)
@@ -199,7 +221,7 @@ func TestAnEmptyStartHidesNoLostCluster(t *testing.T) {
 }
 
 func TestAllTargetsAreSearched(t *testing.T) {
-	withOrders(t, "", func(s *site) {
+	withOrders(t, "production", func(s *site) {
 		s.target = "attic"
 		s.loseSite()
 		s.gets("", "orders")
@@ -224,7 +246,7 @@ func TestADataSourceWarnsOfNewerData(t *testing.T) {
 
 func TestClaimsWithDifferentDaysGetAWarning(t *testing.T) {
 	for _, isDamaged := range []bool{true, false} {
-		withOrders(t, "", func(s *site) {
+		withOrders(t, "production", func(s *site) {
 			data := s.bound
 			rig.Must(t, s.try(s.request(s.newName("pvc"), "csi.storage.k8s.io/pvc/name", "log"), ""))
 			s.backUp()
@@ -309,7 +331,7 @@ func TestBackupsFromBeforeANameStayUsable(t *testing.T) {
 	withOrders(t, "", func(s *site) {
 		s.installation = "production"
 		s.loseSite()
-		s.gets("", "orders")
+		s.chooses("orders")
 	})
 }
 
@@ -341,7 +363,7 @@ func TestForgetAfterARebuildNeedsANameAndASuccession(t *testing.T) {
 			s.loseSite()
 			_, err := s.forget(theClaim)
 			rig.WantKind(t, err, fault.Precondition, "--installation")
-			s.gets("", "orders")
+			s.getsAfterALostSite("orders")
 			s.backUp()
 			_, err = s.forget(catalog.Selection{Namespace: "shop"})
 			if isLeft := len(s.list(catalog.AllInstallations).Backups) > 0; err != nil || isLeft != (installation == "") {
@@ -502,7 +524,7 @@ func TestAReplacedVolumeStaysReplacedAfterTwoLosses(t *testing.T) {
 			s.gets("", "new orders")
 			s.backUp()
 			s.loseSite()
-			s.gets("", "new orders")
+			s.getsAfterALostSite("new orders")
 		})
 	}
 }

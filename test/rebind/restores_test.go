@@ -101,7 +101,7 @@ func TestACopyThatWasBoundByHandReturnsFromThePool(t *testing.T) {
 func withInheritedKey(t *testing.T, test func(*site)) {
 	o := newOffsite(t)
 	o.pause = 0
-	s := o.newSite("")
+	s := o.newSite("production")
 	rig.Must(t, s.Pool.Encrypt(rig.Parent))
 	s.gets("", "")
 	s.write("orders")

@@ -167,7 +167,7 @@ func TestATrialAfterALostEtcd(t *testing.T) {
 
 func (o *offsite) newSiteWithTrial(of *site) *site {
 	other := o.newSite("")
-	other.gets("", "orders")
+	other.chooses("orders")
 	other.write("trial")
 	other.backUp()
 	return other

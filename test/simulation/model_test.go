@@ -97,7 +97,8 @@ func (s *site) mayBeSucceeded() bool { return s.wasLostUnaware && s.hasRival() }
 func (s *site) hasFork(c *claim, best survivor) bool {
 	isLost := c.uuid != "" && !best.exists
 	isNewToThisCluster := c.cluster != s.cluster.id
-	return isLost || c.isUnknowable() || c.hasUnrelatedVolumes || isNewToThisCluster && (s.hasRival() || s.lacksSuccession && s.wasUnnamed)
+	hasUnnamedBackup := s.wasUnnamed && (best.target != "" || s.lacksSuccession)
+	return isLost || c.isUnknowable() || c.hasUnrelatedVolumes || isNewToThisCluster && (s.hasRival() || hasUnnamedBackup)
 }
 
 func (s *site) isForeign(data string) bool { return data != "" && !strings.HasPrefix(data, s.name) }

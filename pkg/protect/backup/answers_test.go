@@ -34,15 +34,17 @@ func TestAnAnnotationFromGitCountsOnlyInItsFirstCluster(t *testing.T) {
 	second.Bind(claim("pvc-2", nfs), "the claim has an empty volume")
 }
 
-// forked returns a new host and cluster. Two earlier clusters have backups of the claim, with their names as its text.
+// forked returns a new host and cluster. Two earlier clusters without an installation's name have backups of the claim, with their names as its text.
 func forked(t *testing.T) (*host, *claims.Cluster) {
 	h := newHost(t)
+	h.backups.targets[0].Installation = ""
 	for _, name := range []string{"first", "second"} {
 		h.cluster(name).Bind(claim("pvc-"+name, nfs, "rebind", "false"), "")
 		rig.Must(t, h.Modify(t.Context(), "tank/pvc-"+name, map[string]string{"rebind": "true"}))
 		h.write("pvc-"+name, name)
 		h.run().ok()
 		h = h.replacement()
+		h.backups.targets[0].Installation = ""
 	}
 	return h, h.cluster("third")
 }

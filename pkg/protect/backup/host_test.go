@@ -64,7 +64,7 @@ func (h *host) replacement(change ...func(*controller.Config)) *host {
 // connect starts a backup service without any state.
 func (h *host) connect() {
 	h.backups = New(Config{
-		Targets: []*target.Target{{Name: "offsite", Repository: h.repo, AppendOnly: h.appendOnly, UsesSegments: h.usesSegments}},
+		Targets: []*target.Target{{Name: "offsite", Installation: "production", Repository: h.repo, AppendOnly: h.appendOnly, UsesSegments: h.usesSegments}},
 		Now:     func() time.Time { return h.now }, Log: storage.Quiet(), Identities: h.identities,
 		Volumes: h.Service, Driver: rig.Driver, KMS: h.Config.KMS.Names(), ZFS: h.zfs, ReleaseDevice: h.zfs.ReleaseDevice,
 	})

@@ -19,8 +19,8 @@ type InitRequest struct {
 	Accept bool `json:"accept,omitempty"`
 }
 
-// Init creates the repository of a target, unless its password is doubtful. It accepts an existing one that the
-// password opens. Nothing else creates a repository, so that a mistyped address cannot hide the backups.
+// Init creates the repository of a target, unless its password is doubtful or the installation has no name. It accepts
+// an existing one that the password opens. Nothing else creates a repository, so that a mistyped address cannot hide the backups.
 func (s *Service) Init(ctx context.Context, req InitRequest, progress Progress) (r Result, err error) {
 	t, err := s.findOne(req.Target)
 	if err != nil {
@@ -62,7 +62,7 @@ func (s *Service) create(ctx context.Context, t *targetState, progress Progress)
 		doubt, r.Warnings = s.cfg.Doubts(t.Name)
 	}
 	progress(admin.Progress{Total: 1, Text: "creating the repository of target " + t.Name})
-	if doubt == "" {
+	if doubt == "" && t.Installation != "" {
 		if err = t.Repository.Init(ctx); err == nil {
 			r.warn(s.unusedWarning(ctx, t, false))
 			return r, nil
@@ -74,6 +74,9 @@ func (s *Service) create(ctx context.Context, t *targetState, progress Progress)
 	switch {
 	case doubt != "" && errors.Is(err, restic.ErrNoRepository):
 		err = fault.New(fault.Invalid, "cannot create the repository, because %s: correct the target's secrets, for example with a password from `tarn backup password`", doubt)
+	case errors.Is(err, restic.ErrNoRepository) && t.Installation == "":
+		err = fault.New(fault.Invalid, "cannot create the repository, because nothing would tell its backups from those of another cluster: "+
+			"add a line such as `installation: production` to the backup target %s", t.Name)
 	case doubt != "" && err != nil:
 		r.warn(doubt)
 	case err == nil:

@@ -42,6 +42,16 @@ func TestADoubtfulPasswordCreatesNoRepository(t *testing.T) {
 	wantEqual(t, "the repository exists", repo.exists, true)
 }
 
+func TestOnlyANewRepositoryNeedsTheInstallationsName(t *testing.T) {
+	h := newHost(t)
+	repo := &absentRepository{Repository: h.repo}
+	h.backups.targets[0].Repository, h.backups.targets[0].Installation = repo, ""
+	h.answer(h.backups.Init(t.Context(), InitRequest{}, silent)).fails("`installation: production`")
+	wantEqual(t, "the repository exists", repo.exists, false)
+	repo.exists = true
+	h.answer(h.backups.Init(t.Context(), InitRequest{}, silent)).ok().warns("already existed")
+}
+
 func TestAnExistingRepositoryKeepsItsDoubtfulPassword(t *testing.T) {
 	h := newHost(t)
 	h.create("data", nfs)

@@ -67,7 +67,7 @@ func TestAClaimGetsItsDataAndAnEvent(t *testing.T) {
 		"no snapshot":         {scene{volumes: "a pool", hasNoRoom: true}, "takes a, Rebound: .*, EarlierVolume: no snapshot .*no room"},
 		"trash":               {scene{volumes: "a trash age=2, a backup"}, "takes a, Rebound: .*from the trash.*2h0m0s ago"},
 		"newest backup":       {scene{volumes: "a backup age=5, a backup age=3"}, "takes a, Rebound: .*its backup.*3h0m0s ago"},
-		"foreign backup":      {scene{volumes: "a backup cluster=x"}, "takes a, EarlierVolume: .*another cluster has written"},
+		"foreign backup":      {scene{volumes: "a backup cluster=x"}, "waits: .*no name connects.*--from x"},
 		"evicted with backup": {scene{volumes: "a evicted chosen=b, a backup, b backup"}, "takes a.*its backup"},
 		"reused name":         {scene{volumes: "a pool", pv: kube.PV{Name: "a", VolumeID: "p/b"}}, "takes a"},
 		"events off":          {scene{volumes: "a pool", hasNoEvents: true}, "takes a$"},

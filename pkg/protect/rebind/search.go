@@ -1,6 +1,7 @@
 package rebind
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -218,6 +219,10 @@ func (s *search) checkBackup(c reassign.Candidate) error {
 		return fault.New(fault.Unavailable, "the claim's only earlier volume may belong to another installation, because several share the repository: "+
 			"annotate the claim with %s=UUID to use %s%s, or %s; to avoid this, set installation in the backup target of each",
 			volume.RebindAnnotation, lineage.Describe(c), s.replacedAlternatives(), reassign.AskForEmpty)
+	case c.Place == record.InBackup && s.isOfUnnamedStranger(c) && s.wanted == "":
+		return fault.New(fault.Unavailable, "the claim's only earlier volume may belong to another installation, because no name connects its backups with this cluster: "+
+			"annotate the claim with %s=UUID to use %s%s, or %s; `kubectl tarn choose -A --from %s` answers for all claims",
+			volume.RebindAnnotation, lineage.Describe(c), s.replacedAlternatives(), reassign.AskForEmpty, cmp.Or(c.Backup.Installation, c.Choice.Cluster))
 	case c.Backup.Suspicion != "" && !s.isWanted(c):
 		return waitError(c, "has a backup that may be wrong (%s): to use it all the same, annotate the claim with %s=%s", c.Backup.Suspicion, volume.RebindAnnotation, c.UUID)
 	case c.Backup.Lacks != "" && c.Place == record.InBackup:

@@ -18,7 +18,7 @@ mkdir -p /etc/tarn; (umask 077; echo RESTIC_PASSWORD=dummy-password >/etc/tarn/o
 )
 
 func targetSetting(repository string, bandwidthBytes int) string {
-	return fmt.Sprintf("backup: {targets: [{name: offsite, repository: %q, secrets: /etc/tarn/offsite.env, disks: segments, bandwidthBytes: %d}]}", repository, bandwidthBytes)
+	return fmt.Sprintf("backup: {targets: [{name: offsite, repository: %q, secrets: /etc/tarn/offsite.env, installation: production, disks: segments, bandwidthBytes: %d}]}", repository, bandwidthBytes)
 }
 
 // createProtected creates the volume of the claim shop/NAME. Only its first snapshot and backup are due.
