@@ -31,7 +31,7 @@ func TestCommandsReportAChangedConfiguration(t *testing.T) {
 		t.Errorf("nothing has changed: %s", out)
 	}
 
-	write("kms: [{name: local, endpoint: /run/secret-name.sock}]\niscsiOutage: 1h\n")
+	write("kms: [{name: local, endpoint: /run/secret-name.sock}]\niscsiOutage: 2h\n")
 	for _, args := range [][]string{{"check", endpoint}, {"check"}, {"keys", "status", endpoint}, {"volumes", endpoint}} {
 		if out := run(args...); strings.Count(out, "other values for iscsiOutage, kms[local]: restart the daemon") != 1 || strings.Contains(out, "secret-name") {
 			t.Errorf("tarn %s: %s", args, out)

@@ -69,7 +69,7 @@ func TestDaemonServesMonitoringEndpoints(t *testing.T) {
 	}
 
 	// A second process with the same address fails immediately.
-	out, err := command(t, "serve", "--mode=node", "--protocols=nfs", "--node-name=w", "--node-address=192.0.2.21", "--endpoint="+p.dir+"/other.sock",
+	out, err := nodeDaemon(t, "--node-name=w", "--endpoint="+p.dir+"/other.sock",
 		"--state-dir="+p.dir+"/other", "--run-dir="+p.dir+"/other", "--http-address="+p.address()).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "another process listens on "+p.address()) {
 		t.Errorf("a second process: %v, %s", err, out)

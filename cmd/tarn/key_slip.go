@@ -29,10 +29,6 @@ func separateKeyCommands(key, keys *cobra.Command) {
 			return nil
 		}
 		word := input.Word(args[0])
-		if word == "save" || word == "restore" { // released versions accept these as the names of nodes
-			key.PrintErrf("tarn: warning: this is the iSCSI key of a node named %s; to %[1]s all keys, use `%s`\n", word, meant[word])
-			return nil
-		}
 		return fmt.Errorf("%q is not a command of `tarn key`: use `%s`; for the iSCSI key of a node with this name, use `tarn key -- %[1]s`", word, meant[word])
 	})
 	refuseFirst(keys, func(args []string) error {

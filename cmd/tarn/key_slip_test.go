@@ -38,12 +38,6 @@ func TestSlipBetweenKeyAndKeysRevealsNoKey(t *testing.T) {
 	for _, c := range keysCommand().Commands() {
 		slips["key "+c.Name()] = "use `tarn key -- " + c.Name() + "`"
 	}
-	for _, node := range []string{"save", "restore"} {
-		delete(slips, "key "+node)
-		if out, err := run("key " + node); err != nil || !strings.Contains(out, chap.NodeKey(master, node).Hex()) {
-			t.Errorf("the node named %s gets no key: %v", node, err)
-		}
-	}
 	for args, want := range slips {
 		if out, err := run(args); err == nil || !strings.Contains(out, want) {
 			t.Errorf("tarn %s: %v: %s", args, err, out)

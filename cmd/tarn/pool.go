@@ -44,7 +44,7 @@ If a call or a node takes longer than --timeout, the pool stays in service.`,
 	flags := config.Bind(c.Flags())
 	var r move.DrainRequest
 	c.Flags().DurationVar(&r.Timeout, "timeout", time.Minute, "how long to wait for running calls, and then for the nodes")
-	c.Flags().BoolVar(&r.Force, "force", false, "continue although nodes do not acknowledge and can get I/O errors, or although volumes could not be unlocked again")
+	c.Flags().BoolVar(&r.Force, "force", false, "continue although multihost is off, nodes do not acknowledge and can get I/O errors, or volumes could not be unlocked again")
 	undo := c.Flags().Bool("undo", false, "serve a drained pool on this host again")
 	c.MarkFlagsMutuallyExclusive("force", "undo")
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -48,6 +48,22 @@ func command(t *testing.T, args ...string) *exec.Cmd {
 	return cmd
 }
 
+// nodeSettings returns the flag --config for a node that isolates no pods, because its rules would stay on this machine.
+func nodeSettings(t *testing.T) string {
+	t.Helper()
+	file := t.TempDir() + "/tarn.yaml"
+	if err := os.WriteFile(file, []byte("isolation: {enabled: false}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return "--config=" + file
+}
+
+// nodeDaemon is like command for the daemon of a node.
+func nodeDaemon(t *testing.T, args ...string) *exec.Cmd {
+	t.Helper()
+	return command(t, append([]string{"serve", nodeSettings(t), "--mode=node", "--protocols=nfs", "--node-address=192.0.2.21"}, args...)...)
+}
+
 // output is a buffer that a process writes to while a test reads it.
 type output struct {
 	mu  sync.Mutex
@@ -96,8 +112,7 @@ func start(t *testing.T, more ...string) *process {
 	if p.unblock, err = os.OpenFile(dir+"/unblock", os.O_RDWR, 0); err != nil {
 		t.Fatal(err)
 	}
-	p.cmd = command(t, append([]string{"serve", "--mode=node", "--protocols=nfs", "--node-name=worker-1", "--node-address=192.0.2.21",
-		"--state-dir=" + dir + "/state", "--run-dir=" + dir + "/run", "--log-level=debug"}, more...)...)
+	p.cmd = nodeDaemon(t, append([]string{"--node-name=worker-1", "--state-dir=" + dir + "/state", "--run-dir=" + dir + "/run", "--log-level=debug"}, more...)...)
 	p.cmd.Env = append(p.cmd.Env, "PATH="+tools+":"+os.Getenv("PATH"), "CSI_ENDPOINT=unix://"+p.socket)
 	p.cmd.Stderr = &p.log
 	if err := p.cmd.Start(); err != nil {
@@ -278,7 +293,7 @@ func TestC58NoSecretIsInTheLogOfAProcess(t *testing.T) {
 func TestASecondProcessOnOneSocketIsRefused(t *testing.T) {
 	t.Parallel()
 	p := start(t)
-	second := command(t, "serve", "--mode=node", "--protocols=nfs", "--node-address=192.0.2.21", "--node-name=w",
+	second := nodeDaemon(t, "--node-name=w",
 		"--state-dir="+t.TempDir(), "--run-dir="+t.TempDir(), "--endpoint="+p.socket)
 	out, err := second.CombinedOutput()
 	if second.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), "tarn: another process listens on "+p.socket) {

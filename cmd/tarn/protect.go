@@ -28,6 +28,7 @@ func protectCommand() *cobra.Command {
 	c.Flags().String(class.ParamBackup, "", help.Flag(class.ParamBackup))
 	c.Flags().String(class.ParamBackups, "", help.Flag(class.ParamBackups))
 	c.Flags().Bool(class.ParamRebind, false, help.Flag(class.ParamRebind))
+	keepDeleted := c.Flags().String("keep-deleted", "", help.Flag("keep-deleted"))
 	localAccess := c.Flags().Bool("local-access", false, help.Flag("local-access"))
 	yes := c.Flags().Bool("yes", false, help.Flag("yes"))
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -42,6 +43,10 @@ func protectCommand() *cobra.Command {
 		}
 		if c.Flags().Changed("local-access") {
 			req.Parameters[class.ParamLocalAccess] = strconv.FormatBool(*localAccess)
+		}
+		setsTrash := c.Flags().Changed("keep-deleted")
+		if setsTrash {
+			req.Parameters[class.ParamKeepDeleted] = *keepDeleted
 		}
 		cfg, err := loadConfig(c, flags)
 		if err != nil {
@@ -59,6 +64,9 @@ func protectCommand() *cobra.Command {
 		if len(list) == 0 {
 			return err
 		}
+		if setsTrash && slices.ContainsFunc(list, func(p report.Protection) bool { return p.KeepDeleted == "" }) {
+			err = errors.Join(err, errors.New("a host with version 0.6.0 has ignored --keep-deleted: upgrade it, and repeat the command"))
+		}
 		return errors.Join(printAs(out, list, printProtections), err)
 	}
 	return c
@@ -75,10 +83,10 @@ func confirmLosses(c *cobra.Command, hosts *client.Hosts, req provision.ProtectR
 
 // printProtections writes the table of `tarn protect`.
 func printProtections(w io.Writer, list []report.Protection) error {
-	rows := [][]string{{"CLAIM", "VOLUME", "SNAPSHOTS", "BACKUP", "BACKUPS", "REBIND", "LOCAL ACCESS"}}
+	rows := [][]string{{"CLAIM", "VOLUME", "SNAPSHOTS", "BACKUP", "BACKUPS", "REBIND", "LOCAL ACCESS", "TRASH"}}
 	yes := map[bool]string{true: "yes"}
 	for _, p := range list {
-		rows = append(rows, []string{p.Owner.String(), p.Volume, p.Snapshots, p.Backup, p.Backups, yes[p.Rebind], yes[p.LocalAccess]})
+		rows = append(rows, []string{p.Owner.String(), p.Volume, p.Snapshots, p.Backup, p.Backups, yes[p.Rebind], yes[p.LocalAccess], p.KeepDeleted})
 	}
 	if !slices.ContainsFunc(list, func(p report.Protection) bool { return p.LocalAccess }) {
 		rows = withoutColumns(rows, "LOCAL ACCESS")

@@ -9,8 +9,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/kube"
 )
 
-// sidecarTokenCommand returns the hidden command of a router's init container. The sidecars exit without a
-// token, so the first one must exist before they start. The router then renews it.
+// sidecarTokenCommand returns the hidden command of an init container. The sidecars exit without a
+// token, so the first one must exist before they start. The daemon then renews it.
 func sidecarTokenCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    "sidecar-token ACCOUNT DIRECTORY",

@@ -18,7 +18,7 @@ func TestStatusOnANodeListsItsProblems(t *testing.T) {
 		return err == nil && len(sockets) > 0
 	})
 	status := func(runDir string) ([]byte, error) {
-		return command(t, "status", "--json", "--mode=node", "--protocols=nfs", "--endpoint="+p.socket, "--state-dir="+p.dir+"/state", "--run-dir="+runDir).CombinedOutput()
+		return command(t, "status", "--json", nodeSettings(t), "--mode=node", "--protocols=nfs", "--endpoint="+p.socket, "--state-dir="+p.dir+"/state", "--run-dir="+runDir).CombinedOutput()
 	}
 	var got nodeStatus
 	if out, err := status(p.dir + "/run"); err != nil || json.Unmarshal(out, &got) != nil || got.Problems == nil {

@@ -29,7 +29,7 @@ func TestMistakesOnTheCommandLineAreExplained(t *testing.T) {
 		"serve --operation-timeout=soon": `--operation-timeout is "soon"; it must be a duration such as 30s`,
 		"check --json=maybe":             "true or false",
 		"adopt t/a --size=big":           "1.5Gi",
-		"adopt t/a --size=1.5Gi --block=no --mode=node --max-volumes-per-node=0100": "tarn: warning: --max-volumes-per-node is 0100",
+		"adopt t/a --size=1.5Gi --block=no --mode=node --http-address=0": "tarn: warning: HTTP is disabled",
 	} {
 		if out, err := command(t, strings.Fields(args)...).CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("tarn %s: %v: %s", args, err, out)

@@ -130,7 +130,15 @@ deleteForeignSnapshots: false
 
 # Keep this host's users out of the directory of each parent dataset. Otherwise they
 # can remove the files of a volume with mode 0777.
-closeParents: false
+closeParents: true
+
+# How long a deleted volume stays in the trash if it has no keepDeleted of its own:
+# up to 3650d. 0 destroys such a volume at once.
+defaultKeepDeleted: 7d
+
+# Leave ZFS's block cloning on, although this version of OpenZFS can then return
+# wrong data. Otherwise Tarn turns it off for the whole host.
+allowUnsafeCloning: false
 
 # The timeout of a call that changes a pool or kernel state: 1s to 1h.
 operationTimeout: 2m
@@ -140,8 +148,8 @@ reconcileInterval: 1m
 
 # How long iSCSI and NVMe disks wait for an unreachable target before I/O fails and
 # filesystems shut down: 1s to 24h. Allow enough time for the storage host to
-# reboot. `tarn init` sets 30m, and `tarn check` warns about this default.
-iscsiOutage: 2m
+# reboot.
+iscsiOutage: 1h
 
 # How often a node trims each writable filesystem on an iSCSI volume, which
 # returns the space of deleted files to the pool: up to 90d. 0 disables it.
@@ -154,7 +162,10 @@ tuneVolumes: true
 # Without isolation, any pod can read and write all NFS volumes of its node.
 isolation:
   # Keep this node's pods and containers from NFS and iSCSI of the storage hosts.
-  enabled: false
+  enabled: true
+  # A policy of the network plugin keeps the pods out too. Set this only if that is
+  # true. It is needed where the plugin bypasses Tarn's rules.
+  networkPolicy: false
 
 # The directory lets mounted volumes follow a pool to another storage host.
 directory:

@@ -67,7 +67,7 @@ backup:
       # file for each variable. It has RESTIC_PASSWORD and the server's credentials,
       # such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Changes need no restart.
       secrets: /etc/tarn/offsite.env
-      # A name for this cluster's backups, if other clusters share the repository.
+      # A name for this cluster's backups, which no other cluster has. A new repository needs it.
       # Give all hosts of a cluster the same name, and keep it when you rebuild them.
       installation: production
       # With segments, a backup reads only the changed parts of an iSCSI or NVMe

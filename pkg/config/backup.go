@@ -116,7 +116,7 @@ func (t *BackupTarget) completeInstallation() error {
 	return nil
 }
 
-// completeDisks stores the default as "", so that hosts which compare their settings agree with version 0.4.0.
+// completeDisks stores the default as "", so that hosts which compare their settings agree, whether or not they name it.
 func (t *BackupTarget) completeDisks() error {
 	switch t.Disks = input.Word(t.Disks); t.Disks {
 	case "", "image":

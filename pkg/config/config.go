@@ -147,6 +147,10 @@ type Config struct {
 	DeleteForeignSnapshots bool `yaml:"deleteForeignSnapshots"`
 	// CloseParents keeps the host's users out of each parent's directory, and so out of the volumes in it.
 	CloseParents bool `yaml:"closeParents"`
+	// DefaultKeepDeleted is how long the trash keeps a deleted volume without the parameter keepDeleted. Zero destroys it at once.
+	DefaultKeepDeleted time.Duration `yaml:"defaultKeepDeleted"`
+	// AllowUnsafeCloning leaves block cloning on in a version of OpenZFS that can return wrong data with it.
+	AllowUnsafeCloning bool `yaml:"allowUnsafeCloning"`
 	// ImportFrom lists the parent datasets of other CSI drivers whose volumes a cluster may import. It must never be among
 	// the shared settings, because a router could then reach datasets that this host has not offered.
 	ImportFrom []string `yaml:"importFrom"`
@@ -208,9 +212,12 @@ func Default() Config {
 		RunDir:             "/run/tarn",
 		OperationTimeout:   2 * time.Minute,
 		ReconcileInterval:  time.Minute,
-		ISCSIOutage:        2 * time.Minute,
+		ISCSIOutage:        defaultOutage,
 		TrimInterval:       24 * time.Hour,
 		TuneVolumes:        true,
+		CloseParents:       true,
+		DefaultKeepDeleted: volume.DefaultKeepDeleted,
+		Isolation:          Isolation{Enabled: true},
 		LogLevel:           "info",
 		LogFormat:          "text",
 	}
@@ -271,6 +278,10 @@ func (c *Config) Complete() error {
 	}
 	if c.TrimInterval < 0 || c.TrimInterval > 90*24*time.Hour {
 		return invalidSetting("trimInterval", c.TrimInterval.String(), "up to 90d, or 0 to disable trimming")
+	}
+	// A number without a unit would be read as seconds, although it probably means days.
+	if c.DefaultKeepDeleted != 0 && (c.DefaultKeepDeleted < time.Hour || c.DefaultKeepDeleted > volume.MaxKeepDeleted) {
+		return invalidSetting("defaultKeepDeleted", c.DefaultKeepDeleted.String(), "0, or a duration with a unit from 1h to 3650d, such as 7d")
 	}
 	if err := checkOutage("iscsiOutage", c.ISCSIOutage); err != nil {
 		return err

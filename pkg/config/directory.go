@@ -47,7 +47,7 @@ type Directory struct {
 // 1024, so an unprivileged user cannot take it while Tarn restarts. The networks are reserved
 // for benchmarks (RFC 2544, RFC 5180).
 func defaultDirectory() Directory {
-	return Directory{RedirectPort: 860, NFSNetwork: "198.18.0.0/16", NFSNetwork6: "2001:2::/64", ISCSIOutage: time.Hour}
+	return Directory{RedirectPort: 860, NFSNetwork: "198.18.0.0/16", NFSNetwork6: "2001:2::/64", ISCSIOutage: defaultOutage}
 }
 
 // NFSNetworks returns NFSNetwork and NFSNetwork6 as prefixes. Call it after Complete.

@@ -26,7 +26,7 @@ func AcceptForms(set *pflag.FlagSet) {
 // typedFlag converts a value to its canonical form before pflag parses it.
 type typedFlag struct {
 	pflag.Value
-	name, warning string
+	name string
 }
 
 // Set implements pflag.Value.
@@ -42,22 +42,12 @@ func (f *typedFlag) Set(text string) error {
 		value, ok = input.Duration(text)
 		want = input.WantDuration
 	default:
-		kind := numberKindOf(f.name)
 		literal, err := strconv.ParseInt(text, 0, 64)
-		value, f.warning, ok = kind.read(text, literal, err == nil)
-		want = kind.want
+		value, want = readNumber(f.name, text, literal, err == nil)
+		ok = want == ""
 	}
 	if !ok {
 		return fmt.Errorf("it must be %s", want)
 	}
 	return f.Value.Set(fmt.Sprint(value))
-}
-
-// warnOfFlags adds any warnings from parsing the flag values to c.Warnings.
-func (c *Config) warnOfFlags(set *pflag.FlagSet) {
-	set.Visit(func(f *pflag.Flag) {
-		if typed, ok := f.Value.(*typedFlag); ok && typed.warning != "" {
-			c.warn("--%s %s", f.Name, typed.warning)
-		}
-	})
 }

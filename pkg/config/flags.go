@@ -71,6 +71,7 @@ func Bind(set *pflag.FlagSet) *Flags {
 	set.StringVar(&v.OTLPEndpoint, "otlp-endpoint", v.OTLPEndpoint, "OpenTelemetry collector for traces, as http://HOST:PORT (default: disabled)")
 	set.BoolVar(&v.Events, "events", v.Events, "report problems as Kubernetes events, if the controller runs in a pod with that permission")
 	set.BoolVar(&v.DeleteForeignSnapshots, "delete-foreign-snapshots", false, "destroy other tools' snapshots of deleted volumes, unless they have clones or holds")
+	set.DurationVar(&v.DefaultKeepDeleted, "default-keep-deleted", v.DefaultKeepDeleted, "how long a deleted volume without the parameter keepDeleted stays in the trash; 0 destroys it at once")
 	set.DurationVar(&v.OperationTimeout, "operation-timeout", v.OperationTimeout, "timeout of a call that changes a pool or kernel state")
 	set.DurationVar(&v.ReconcileInterval, "reconcile-interval", v.ReconcileInterval, "how often the controller repairs exports and a node removes leftover sessions")
 	set.DurationVar(&v.ISCSIOutage, "iscsi-outage", v.ISCSIOutage, "how long a node waits for an unreachable iSCSI target before I/O fails")
@@ -101,7 +102,6 @@ func (f *Flags) Load() (Config, error) {
 	if err := f.overlay(&c); err != nil {
 		return Config{}, err
 	}
-	c.warnOfFlags(f.set)
 	c.normalize()
 	c.Origin.Flags = changedKeys(inFile, c.digests())
 	err := c.CompleteOnHost()
@@ -166,6 +166,7 @@ func (f *Flags) overlay(c *Config) error {
 		"otlp-endpoint":            func() { c.OTLPEndpoint = v.OTLPEndpoint },
 		"events":                   func() { c.Events = v.Events },
 		"delete-foreign-snapshots": func() { c.DeleteForeignSnapshots = v.DeleteForeignSnapshots },
+		"default-keep-deleted":     func() { c.DefaultKeepDeleted = v.DefaultKeepDeleted },
 		"operation-timeout":        func() { c.OperationTimeout = v.OperationTimeout },
 		"reconcile-interval":       func() { c.ReconcileInterval = v.ReconcileInterval },
 		"iscsi-outage":             func() { c.ISCSIOutage = v.ISCSIOutage },

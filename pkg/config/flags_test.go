@@ -28,6 +28,7 @@ var given = map[string]struct{ args, field string }{
 	"master-key-file": {"/m", "MasterKeyFile"}, "node-key-file": {"/n", "NodeKeyFile"}, "host-root": {"/host", "HostRoot"},
 	"state-dir": {"/s", "StateDir"}, "run-dir": {"/r", "RunDir"}, "operation-timeout": {"3m0s", "OperationTimeout"},
 	"reconcile-interval":       {"5m0s", "ReconcileInterval"},
+	"default-keep-deleted":     {"24h0m0s", "DefaultKeepDeleted"},
 	"trim-interval":            {"168h0m0s", "TrimInterval"},
 	"local-only":               {"true", "LocalOnly"},
 	"tune-volumes":             {"true", "TuneVolumes"},
@@ -85,6 +86,7 @@ events: false
 operationTimeout: 9m
 reconcileInterval: 8m
 iscsiOutage: 7m
+defaultKeepDeleted: 2h
 trimInterval: 0
 tuneVolumes: false
 directory: {address: 1, servers: a, certDir: /file/c, redirectPort: 2, nfsNetwork: 10.0.0.0/8, nfsNetwork6: "fd00::/64", iscsiOutage: 3h}
@@ -164,10 +166,10 @@ func TestAFlagThatIsNotGivenLeavesTheFile(t *testing.T) {
 		KeyService: KeyService{Port: 9, ConfigMap: "file", NodeAccount: "file", HostAccount: "file", Dir: "/file"},
 		HostName:   "file", CASecret: "file", KMSKeyFile: "/file",
 		Directory:   Directory{Address: ":1", Servers: []string{"a:9806"}, CertDir: "/file/c", RedirectPort: 2, NFSNetwork: "10.0.0.0/8", NFSNetwork6: "fd00::/64", ISCSIOutage: 3 * time.Hour},
-		Replication: Default().Replication,
-		Routing:     Routing{Port: 3},
-		Ephemeral:   Ephemeral{Pool: "fast", DefaultBytes: 1 << 20, MaxBytes: 1 << 30, MaxVolumes: 9},
-		LogLevel:    "error", LogFormat: "text", HTTPAddress: "192.0.2.10:9805", OTLPEndpoint: "https://collector.example:4317",
+		Replication: Default().Replication, DefaultKeepDeleted: 2 * time.Hour, CloseParents: true, Isolation: Default().Isolation,
+		Routing:   Routing{Port: 3},
+		Ephemeral: Ephemeral{Pool: "fast", DefaultBytes: 1 << 20, MaxBytes: 1 << 30, MaxVolumes: 9},
+		LogLevel:  "error", LogFormat: "text", HTTPAddress: "192.0.2.10:9805", OTLPEndpoint: "https://collector.example:4317",
 	}
 	if diff := cmp.Diff(want, c); diff != "" {
 		t.Error(diff)

@@ -9,6 +9,8 @@ import (
 // Isolation keeps the pods of a node from connecting to the storage hosts' servers.
 type Isolation struct {
 	Enabled bool `yaml:"enabled"`
+	// NetworkPolicy is the operator's statement that a policy of the network plugin keeps the pods out as well.
+	NetworkPolicy bool `yaml:"networkPolicy"`
 	// Allow lists the source addresses and networks that may still connect.
 	Allow []string `yaml:"allow"`
 }
@@ -32,7 +34,7 @@ func (i Isolation) Allowed() ([]netip.Prefix, error) {
 
 func (c *Config) checkIsolation() error {
 	if !c.Isolation.Enabled && len(c.Isolation.Allow) > 0 {
-		c.warn("isolation.allow has no effect: set isolation.enabled, or remove the list")
+		c.warn("isolation.allow has no effect, because isolation.enabled is false: remove one of them")
 	}
 	_, err := c.Isolation.Allowed()
 	return err

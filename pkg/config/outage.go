@@ -7,8 +7,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// AdvisedISCSIOutage is long enough for the reboot of a server.
-const AdvisedISCSIOutage = 30 * time.Minute
+// defaultOutage is long enough for the reboot of a server, and for the move of a pool.
+const defaultOutage = time.Hour
 
 // NodeISCSIOutage returns how long the disks that this process attaches wait for an
 // unreachable storage host. It returns false if the process attaches none.
@@ -18,10 +18,4 @@ func (c *Config) NodeISCSIOutage() (time.Duration, bool) {
 		outage = max(outage, c.Directory.ISCSIOutage)
 	}
 	return outage, c.HasNode() && !c.LocalOnly && slices.ContainsFunc(volume.Disk.Protocols(), c.Serves)
-}
-
-// HasShortISCSIOutage reports whether this node's disks wait no longer than by default.
-func (c *Config) HasShortISCSIOutage() bool {
-	outage, applies := c.NodeISCSIOutage()
-	return applies && outage <= Default().ISCSIOutage
 }

@@ -54,9 +54,6 @@ func (c *Config) parse(path, text string) error {
 	if err := r.document(text, c); err != nil {
 		return fault.New(fault.Invalid, "%s: %w", path, err)
 	}
-	for _, w := range r.warnings {
-		c.warn("%s: %s", path, w)
-	}
 	has := func(key string) bool { return slices.Contains(r.keys, "replication.standby."+key) }
 	c.Origin.LacksStandbyHost = (has("interval") || has("pools")) && !has("host")
 	c.Origin.ListsHosts = slices.Contains(r.keys, "hosts.name")
@@ -128,8 +125,7 @@ func checkKeys(n *yaml.Node) error {
 
 // reader copies a YAML tree into the fields of a struct.
 type reader struct {
-	warnings []string
-	values   int
+	values int
 	// keys lists the paths of the settings that the file names.
 	keys []string
 }
@@ -273,13 +269,10 @@ func (r *reader) scalar(key string, n *yaml.Node, to reflect.Value) error {
 		}
 	case *int64, *uint16:
 		var literal int64
-		kind, isLiteral := numberKindOf(key), n.Decode(&literal) == nil
-		number, warning, ok := kind.read(n.Value, literal, isLiteral)
-		if !ok {
-			return invalidValue(key, n, kind.want)
-		}
-		if warning != "" {
-			r.warnings = append(r.warnings, fmt.Sprintf("line %d: %s %s", n.Line, key, warning))
+		isLiteral := n.Decode(&literal) == nil
+		number, want := readNumber(key, n.Value, literal, isLiteral)
+		if want != "" {
+			return invalidValue(key, n, want)
 		}
 		to.Set(reflect.ValueOf(number).Convert(to.Type()))
 	default:

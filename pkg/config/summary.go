@@ -103,7 +103,7 @@ func (c *Config) digests() map[string]string {
 
 func digest(v reflect.Value) string {
 	text := fmt.Sprintf("%q", v.Interface())
-	// Version 0.4.0 lacks these last two fields, and its daemon must match a newer command with the same file.
+	// Version 0.6.0 omits these last two fields if they are empty, and its daemon must match a newer command with the same file.
 	if t, isTarget := v.Interface().(BackupTarget); isTarget && t.Installation == "" && t.Disks == "" {
 		text = strings.TrimSuffix(text, ` "" ""}`) + "}"
 	}

@@ -55,17 +55,17 @@ func TestDifferencesFromTheDaemon(t *testing.T) {
 
 func TestNodeISCSIOutage(t *testing.T) {
 	for text, want := range map[string]time.Duration{
-		"":                                 2 * time.Minute,
-		"iscsiOutage: 30m":                 30 * time.Minute,
-		"protocols: nfs":                   0,
-		"directory: {iscsiOutage: 2h}":     2 * time.Minute,
-		"directory: {servers: 192.0.2.10}": time.Hour,
-		"directory: {servers: 192.0.2.10, iscsiOutage: 1m}": 2 * time.Minute,
+		"":                             time.Hour,
+		"iscsiOutage: 30m":             30 * time.Minute,
+		"protocols: nfs":               0,
+		"directory: {iscsiOutage: 2h}": time.Hour,
+		"iscsiOutage: 2m\ndirectory: {servers: 192.0.2.10}":                  time.Hour,
+		"iscsiOutage: 2m\ndirectory: {servers: 192.0.2.10, iscsiOutage: 1m}": 2 * time.Minute,
 
 		"mode: node\nhosts: [{name: a, address: 192.0.2.10, pools: [{name: tank}]}]": time.Hour,
 	} {
 		c, err := loadText(t, text)
-		if got, applies := c.NodeISCSIOutage(); err != nil || applies != (want > 0) || applies && got != want || c.HasShortISCSIOutage() != (want == 2*time.Minute) {
+		if got, applies := c.NodeISCSIOutage(); err != nil || applies != (want > 0) || applies && got != want {
 			t.Errorf("%q: %s, %t, %v; want %s", text, got, applies, err, want)
 		}
 	}

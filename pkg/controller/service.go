@@ -79,8 +79,10 @@ type Config struct {
 	// DeleteForeignSnapshots allows the driver to destroy snapshots that other tools created.
 	// The driver does so only if the volume has been deleted and nothing else depends on it.
 	DeleteForeignSnapshots bool
+	// KeepDeleted is that of trash.Config.
+	KeepDeleted time.Duration
 	// CloseParent is that of pool.Options.
-	CloseParent func(dir string) error
+	CloseParent func(ctx context.Context, dir string) error
 	// Operation is the timeout of a call that changes a pool or an export.
 	Operation time.Duration
 	// ReconcileInterval is the pause after a successful reconcile.
@@ -138,7 +140,7 @@ func New(cfg Config) (*Service, error) {
 	}, s.pools, s.keys)
 	s.guard = room.New(room.Config{ZFS: cfg.ZFS, Host: cfg.Host, Operation: cfg.Operation, Log: cfg.Log}, s.pools)
 	s.bin = trash.New(trash.Config{
-		ZFS: cfg.ZFS, DeleteForeignSnapshots: cfg.DeleteForeignSnapshots, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log,
+		ZFS: cfg.ZFS, DeleteForeignSnapshots: cfg.DeleteForeignSnapshots, KeepDeleted: cfg.KeepDeleted, ReconcileInterval: cfg.ReconcileInterval, Log: cfg.Log,
 	}, s.pools, s.keys, s.destroyer, s.guard)
 	s.guard.SetTrash(s.bin)
 	s.reclaimer = reclaim.New(reclaim.Config{ZFS: cfg.ZFS, Log: cfg.Log}, s.pools, s.publisher, s.destroyer, s.bin, s.guard)

@@ -9,7 +9,24 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/linux/zfs/cloning"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
+
+// keepCloningOff acts before the first volume is exported, and again after each reload of the ZFS module. Disks are not affected.
+func (d *daemon) keepCloningOff(background context.Context) {
+	if d.cfg.AllowUnsafeCloning || !d.cfg.Serves(volume.NFS) {
+		return
+	}
+	turnOff := func(context.Context) error {
+		hasChanged, err := cloning.TurnOff("/")
+		if hasChanged {
+			d.log.Info("turned block cloning off, because this version of OpenZFS can return wrong data with it")
+		}
+		return err
+	}
+	_ = turnOff(background) // the loop logs a failure
+	d.repeat(background, d.cfg.ReconcileInterval, "turn block cloning off", turnOff)
+}
 
 // watchCloning starts processes only on a host with the risk. It reads a pool until that has the feature, which cannot be disabled.
 func (d *daemon) watchCloning(background context.Context, client *zfs.Client) {

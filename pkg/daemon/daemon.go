@@ -25,6 +25,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
 	"github.com/tarn-csi/tarn/pkg/diagnose/check"
+	"github.com/tarn-csi/tarn/pkg/diagnose/risk"
 	"github.com/tarn-csi/tarn/pkg/fleet/router"
 	"github.com/tarn-csi/tarn/pkg/fleet/router/hosts"
 	"github.com/tarn-csi/tarn/pkg/fleet/router/placement"
@@ -83,8 +84,9 @@ type daemon struct {
 	binder *rebind.Binder
 	// pendingHosts returns the other hosts that are not known to be upgraded. It is nil without other hosts.
 	pendingHosts func() []string
-	// hostAPI is unset without pools.
+	// hostAPI and risks are unset without pools.
 	hostAPI api.Host
+	risks   risk.Finder
 	// servers answer CSI calls.
 	servers []*grpc.Server
 	// cluster is nil outside Kubernetes.
@@ -129,6 +131,10 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 	if err != nil {
 		return err
 	}
+	tokenDir, err := openSidecarTokenDir()
+	if err != nil {
+		return err
+	}
 	if err := hostroot.Enter(c.HostRoot); err != nil {
 		return err
 	}
@@ -159,6 +165,7 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 		identity: &csi.Identity{Name: c.DriverName, Version: version.Version, Topology: len(c.Topology) > 0, Ready: func() error { return nil }},
 	}
 	defer d.cleanUp()
+	d.renewSidecarToken(background, tokenDir)
 	if c.Mode == config.Router {
 		if err := d.startRouter(background); err != nil {
 			return err
@@ -209,6 +216,7 @@ func (d *daemon) startController(background context.Context) error {
 		volumes.Publisher().Exclude(s.Identity.IsRemoved)
 	}
 	d.volumes = volumes
+	d.keepCloningOff(background)
 	if err := d.watchUpgrades(background); err != nil {
 		return err
 	}
@@ -323,7 +331,7 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	d.startEvents(background)
 	if volumes != nil {
 		commands := d.hostAPI.ForCommands()
-		api.HandleDrains(commands, volumes, hosted)
+		api.HandleDrains(commands, volumes, hosted, d.checkHandOver)
 		if replicas != nil {
 			api.HandleReplication(commands, replicas, func(ctx context.Context, contents replica.Contents) api.Standby {
 				return d.cluster.compare(ctx, c.DriverName, contents)

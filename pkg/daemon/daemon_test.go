@@ -15,6 +15,7 @@ func TestAStopDuringTheStartIsNoError(t *testing.T) {
 	c := config.Default()
 	c.Mode, c.Protocols, c.NodeName, c.NodeAddresses = "node", []string{"nfs"}, "worker-1", []string{"192.0.2.21"}
 	c.Endpoint, c.StateDir, c.RunDir = dir+"/s", dir+"/state", dir+"/run"
+	c.Isolation.Enabled = false // the rules would stay on this machine
 	ctx, stop := context.WithCancel(t.Context())
 	stop()
 	for range 20 {

@@ -31,12 +31,9 @@ func (d *daemon) startIsolation(background context.Context, n *node.Service, poo
 	if err := errors.Join(idErr, allowErr, err); err != nil {
 		return err
 	}
-	if !c.Isolation.Enabled && c.Serves(volume.NFS) {
-		d.log.Warn("pods may be able to reach all NFS volumes of this node: set isolation.enabled")
-	}
 	servers := configuredServers(c)
 	table := isolate.Open(isolate.Config{
-		Driver: c.DriverName, Enabled: c.Isolation.Enabled, Allow: allow, AlwaysClosed: servers.AlwaysClosed,
+		Driver: c.DriverName, Enabled: c.Isolation.Enabled, HasNetworkPolicy: c.Isolation.NetworkPolicy, Allow: allow, AlwaysClosed: servers.AlwaysClosed,
 		NodeAddresses: id.Addresses, NodeNetworks: networks, RunDir: c.RunDir, StateDir: c.StateDir, Log: d.log,
 	})
 	if table == nil {
@@ -50,9 +47,13 @@ func (d *daemon) startIsolation(background context.Context, n *node.Service, poo
 	for _, stage := range stages {
 		servers = withTarget(servers, stage.Target)
 	}
-	table.Protect(background, servers)
-	n.BeforeStage(func(ctx context.Context, t attach.Target) { table.Protect(ctx, withTarget(isolate.Servers{}, t)) })
-	d.mon.sources.Isolation = func() status.Isolation { return status.Isolation(table.State()) }
+	_ = table.Protect(background, servers) // staged volumes must keep working, and the table reports the gap
+	n.BeforeStage(func(ctx context.Context, t attach.Target) error {
+		return table.Protect(ctx, withTarget(isolate.Servers{}, t))
+	})
+	if c.Serves(volume.NFS) || c.Serves(volume.NVMe) { // iSCSI has its passwords
+		d.mon.sources.Isolation = func() status.Isolation { return status.Isolation(table.State()) }
+	}
 	d.work.Go(func() error {
 		table.Run(background, func() isolate.Servers { return withLocations(isolate.Servers{}, pools) })
 		return nil

@@ -2,8 +2,10 @@ package daemon
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/sirupsen/logrus"
+	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/auth/kms/provider"
 	"github.com/tarn-csi/tarn/pkg/base/version"
@@ -15,6 +17,10 @@ func RunProvider(ctx context.Context, endpoint, keyFile string, log logrus.Field
 	socket, err := config.KMSSocketPath(endpoint)
 	if err != nil {
 		return err
+	}
+	// In a controller's pod, the sidecars have the same user and see all processes. They could read the keys through /proc.
+	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
+		return fmt.Errorf("cannot hide the keys from other processes: %w", err)
 	}
 	server, err := provider.NewServer(keyFile, log)
 	if err != nil {

@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 	"net"
-	"os"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -11,12 +10,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/fleet/router"
 	"github.com/tarn-csi/tarn/pkg/fleet/router/placement"
 	"github.com/tarn-csi/tarn/pkg/kube"
-)
-
-// The chart sets these variables if the sidecars of a router have a service account of their own.
-const (
-	sidecarAccount  = "SIDECAR_ACCOUNT"
-	sidecarTokenDir = "SIDECAR_TOKEN_DIR"
 )
 
 // startRouter builds the router and starts its loops.
@@ -33,10 +26,6 @@ func (d *daemon) startRouter(background context.Context) (err error) {
 	if d.cluster != nil {
 		placements = kube.Placements{API: d.cluster.client, Driver: d.cfg.DriverName}
 		claims = kube.Cluster{API: d.cluster.client, Driver: d.cfg.DriverName}
-	}
-	if account := os.Getenv(sidecarAccount); account != "" && d.cluster != nil {
-		token := kube.SidecarToken{API: d.cluster.client, Account: account, Dir: os.Getenv(sidecarTokenDir)}
-		d.work.Go(func() error { token.Run(background, d.log); return nil })
 	}
 	d.router = router.New(d.hosts, placements, claims, d.log)
 	if placements != nil {

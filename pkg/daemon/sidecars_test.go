@@ -9,17 +9,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // The first token of the sidecars outlasts any test in a cluster.
-func TestARouterRenewsTheTokenOfItsSidecars(t *testing.T) {
+func TestTheDaemonRenewsTheTokenOfItsSidecars(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("SIDECAR_ACCOUNT", "tarn-sidecars") // as the chart does
 	t.Setenv("SIDECAR_TOKEN_DIR", dir)
@@ -34,14 +32,19 @@ func TestARouterRenewsTheTokenOfItsSidecars(t *testing.T) {
 		t.Fatal(err)
 	}
 	c, log := config.Default(), quiet.Logger()
-	c.Mode = config.Router
-	d := &daemon{cfg: c, log: log, tlsFiles: &certs.Source{}, identity: &csi.Identity{}, cluster: newCluster(account, c, log)}
+	d := &daemon{cfg: c, log: log, cluster: newCluster(account, c, log)}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	if err := d.startRouter(ctx); err != nil {
+	opened, err := openSidecarTokenDir()
+	if err != nil {
 		t.Fatal(err)
 	}
-	defer d.cleanUp()
+	// The path ends, as it does when a controller enters the host's root.
+	dir = filepath.Join(t.TempDir(), "moved")
+	if err := os.Rename(opened.Name(), dir); err != nil {
+		t.Fatal(err)
+	}
+	d.renewSidecarToken(ctx, opened)
 	poll.Until(t, "the token is renewed", func() bool {
 		token, err := os.ReadFile(filepath.Join(dir, "token"))
 		return err == nil && string(token) == "renewed"

@@ -74,7 +74,7 @@ func (rs recordStore) name(handle string) string {
 
 // read returns the record of a volume, or nil if the volume has no record. It returns an
 // internal error for an invalid record. Records are written atomically, so only corruption
-// or a downgrade of the driver can make a record invalid.
+// can make a record invalid.
 func (rs recordStore) read(handle string) (*record, error) {
 	var r record
 	found, err := atomicfile.ReadRecord(rs.name(handle), &r)

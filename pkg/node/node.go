@@ -135,7 +135,7 @@ type Service struct {
 	disk        disk
 	nfsOptions  func(userFlags []string) []string
 	tune        func(tune.Device)
-	beforeStage func(context.Context, attach.Target)
+	beforeStage func(context.Context, attach.Target) error
 	// directory and forwarder are nil unless volumes follow their pools.
 	directory   Directory
 	generations func(pool string) (current, oldest uint64)

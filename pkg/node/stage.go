@@ -41,7 +41,7 @@ func (s *Service) lockAndStage(ctx context.Context, stage *stageOp) error {
 	return locked.Do(ctx, func(ctx context.Context) error {
 		defer s.pathKeeper.Notify(&stage.Stage)
 		if s.beforeStage != nil && !stage.Target.IsLocal() {
-			s.beforeStage(ctx, stage.Target)
+			stage.isolationGap = s.beforeStage(ctx, stage.Target)
 		}
 		err := s.whileGranted(ctx, &stage.Stage, func() error { return s.stage(ctx, stage) })
 		if err == nil && stage.IsRenewing {
@@ -53,7 +53,8 @@ func (s *Service) lockAndStage(ctx context.Context, stage *stageOp) error {
 }
 
 // BeforeStage makes Stage call f before it attaches a target. It must precede the first Stage.
-func (s *Service) BeforeStage(f func(context.Context, attach.Target)) { s.beforeStage = f }
+// An error of f means that pods can reach the target's server. Stage then makes no new mount that needs the isolation.
+func (s *Service) BeforeStage(f func(context.Context, attach.Target) error) { s.beforeStage = f }
 
 // stage reads the state of the staging path, chooses an action and carries it out. After
 // detachPrevious and probeMount, it chooses again from the updated state. Each of these two
@@ -166,6 +167,9 @@ func (s *Service) clearFormattingState(stage *stageOp) error {
 }
 
 func (s *Service) stageMount(ctx context.Context, stage *stageOp) error {
+	if stage.needsIsolation && stage.isolationGap != nil {
+		return fault.New(fault.Precondition, "cannot mount volume %s, because any pod of this node could then read and write it: %v", stage.VolumeID, stage.isolationGap)
+	}
 	if err := s.attachAndMount(ctx, stage); err != nil {
 		return s.rollBackStage(ctx, stage, err)
 	}

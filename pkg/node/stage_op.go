@@ -39,6 +39,9 @@ type stageOp struct {
 	root   *volume.Root
 	// zeroed is true if the publish context describes the disk as new. See takeZeroed.
 	zeroed bool
+	// needsIsolation comes from the publish context. isolationGap is the result of Service.beforeStage.
+	needsIsolation bool
+	isolationGap   error
 }
 
 // newStageOp parses and validates a request. It does not inspect mounts, devices or records.
@@ -92,6 +95,7 @@ func (s *Service) parseStageArgs(volumeID, path string, capability volume.Capabi
 		stage.Target.VolumeID, stage.Generation = volumeID, c.Generation
 	}
 	stage.format, stage.root, stage.zeroed = c.Format, c.Root, c.Zeroed
+	stage.needsIsolation = c.NeedsIsolation
 	stage.noWrites = c.ReadOnly || capability.Mode.ReaderOnly()
 	stage.ReadOnly = stage.noWrites
 	if err := stage.applyCapability(capability, attributes); err != nil {

@@ -59,12 +59,12 @@ type KMS struct {
 	Err  error
 }
 
-// UnsavedKeys names the keys that have changed since `tarn keys save`, and since `tarn keys export`.
+// UnsavedKeys names the keys that `tarn keys save` has not saved, and those that have changed since `tarn keys export`.
 type UnsavedKeys struct{ Save, Export error }
 
 func (u UnsavedKeys) examine() Results {
 	return Results{
-		rule("saved keys", when(u.Save != nil, KeysNotSaved, "keys changed since the last save", "%v", u.Save)),
+		rule("saved keys", when(u.Save != nil, KeysNotSaved, "keys not saved", "%v", u.Save)),
 		rule("exported keys", when(u.Export != nil, KeysNotSaved, "keys changed since the last export", "%v", u.Export)),
 	}
 }

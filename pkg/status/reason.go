@@ -199,8 +199,8 @@ var reasons = map[Reason]struct {
 	MasterKeyDiffers:   {Critical, "use one master key on all hosts"},
 	PlacementUnbound:   {Warning, "check whether a claim still waits, or the volume was retained on purpose; otherwise the volume has leaked"},
 
-	IsolationFailed:        {Warning, ""},
-	IsolationBypassed:      {Warning, "deny the storage hosts' NFS, iSCSI and NVMe ports in a policy of that plugin"},
+	IsolationFailed:        {Critical, ""},
+	IsolationBypassed:      {Critical, "deny the storage ports in a policy of that plugin, and then set isolation.networkPolicy: true for the nodes"},
 	IsolationHasExceptions: {Warning, "give these addresses only to pods that you trust"},
 
 	// Each condition has its own severity.

@@ -17,6 +17,10 @@ const PropMasterKey = "tarn:masterkey"
 // because older versions have left PropMasterKey unchanged when such a key was rotated.
 const PropKeyFile = "tarn:keyfile"
 
+// PropIsolation is set on the parent dataset of a pool that no version before 0.7.0 has served. Nodes mount the NFS
+// volumes of such a pool only if they can isolate their pods.
+const PropIsolation = "tarn:isolation"
+
 // PropZone is set on the parent dataset of a pool. Its value is the zone that the router gives the pool.
 const PropZone = "tarn:zone"
 

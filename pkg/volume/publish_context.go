@@ -29,7 +29,11 @@ const (
 	KeyDataset    = "dataset"
 
 	KeyPublication = "publication"
+	KeyIsolation   = "isolation"
 )
+
+// IsolationRequired is the value of KeyIsolation and of PropIsolation.
+const IsolationRequired = "required"
 
 // maxPortals is the maximum number of portals in a publish context. It limits the time
 // that a node spends on connection attempts.
@@ -48,6 +52,8 @@ type PublishContext struct {
 	Generation uint64
 	// Publication identifies this publication among those of the volume.
 	Publication PublicationID
+	// NeedsIsolation is true if the node must not mount the volume while its pods can reach the NFS server.
+	NeedsIsolation bool
 	// Format controls whether the node may create a filesystem on a disk.
 	Format Format
 	// Zeroed is true if this is the first publication of a new disk, which contained only zeros at that time.
@@ -93,6 +99,9 @@ func (c PublishContext) Map() map[string]string {
 	}
 	if c.Publication > 0 {
 		m[KeyPublication] = c.Publication.String()
+	}
+	if c.NeedsIsolation {
+		m[KeyIsolation] = IsolationRequired
 	}
 	if c.Mode.Known() {
 		m[KeyMode] = c.Mode.String()
@@ -157,6 +166,7 @@ func ParsePublishContext(m map[string]string) (PublishContext, error) {
 		c.Publication, ok = ParsePublicationID(s)
 		p.check(KeyPublication, s, ok)
 	}
+	c.NeedsIsolation = m[KeyIsolation] == IsolationRequired
 	if s, ok := m[KeyMode]; ok {
 		c.Mode, ok = ParseAccessMode(s)
 		p.check(KeyMode, s, ok)

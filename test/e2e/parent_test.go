@@ -31,19 +31,31 @@ func TestClosedParent(t *testing.T) {
 		k.parameters["mode"], k.parameters[key] = "0777", value
 		return create(t, k, name)
 	}
+	// A parent of version 0.6.0 is open.
+	file := filepath.Join(t.TempDir(), "tarn.yaml")
+	restartWith := func(settings string) {
+		writeFile(t, file, settings)
+		startPlugins(t, "--config", file) // restarts the daemon
+	}
+	restartWith("closeParents: false\n")
+	realhost.Sh(t, "chmod", "755", parent)
 	earlier := newVolume("closed-earlier", "squash", "none")
 	earlier.up()
 	if err := touchAsUser(parent, "closed-earlier/open"); err != nil {
 		t.Fatalf("a user cannot write below an open parent: %v", err)
 	}
 
-	file := filepath.Join(t.TempDir(), "tarn.yaml")
-	writeFile(t, file, "closeParents: true\n")
-	t.Cleanup(func() { realhost.Sh(t, "chown", "0:0", parent); realhost.Sh(t, "chmod", "755", parent) })
-	startPlugins(t, "--config", file) // restarts the daemon
+	restartWith("")
 	if touchAsUser(parent, "closed-earlier/closed") == nil {
 		t.Error("a user of the host can write to a volume")
 	}
+	wantMode := func(want string) {
+		t.Helper()
+		if got := strings.TrimSpace(realhost.Sh(t, "stat", "--format", "%a", parent)); got != want {
+			t.Errorf("the parent has the mode %s, want %s", got, want)
+		}
+	}
+	wantMode("700") // not even the anonymous group
 	use := func(l *testVolume) {
 		if err := touchAsUser(l.target(), "pod"); err != nil {
 			t.Errorf("the pod of %s cannot write: %v", l.id, err)
@@ -56,6 +68,18 @@ func TestClosedParent(t *testing.T) {
 		l.up()
 		use(l)
 	}
+
+	// An export of the parent itself squashes root on the way to the volumes.
+	realhost.Sh(t, "zfs", "set", "sharenfs=ro", host.Pool.Parent())
+	restartWith("")
+	wantMode("710")
+	below := newVolume("closed-below-export", "squash", "none")
+	below.up()
+	use(below)
+	realhost.Sh(t, "zfs", "inherit", "sharenfs", host.Pool.Parent())
+	restartWith("")
+	wantMode("700")
+
 	local := newVolume("closed-local", "localAccess", "true")
 	if local.up(); !local.isLocal() {
 		t.Error("the volume uses the network")

@@ -66,6 +66,9 @@ func TestStatusReportsRisks(t *testing.T) {
 	awaitProblem(t, reason)
 	realhost.Sh(t, "zpool", "set", "multihost=off", pool.Name)
 	awaitProblem(t, reason, "multihost is off")
+	if _, err := host.Daemon.Command(deadline(t), "pool", "drain", "p"); err == nil || !strings.Contains(err.Error(), "zpool set multihost=on") {
+		t.Errorf("a drain without multihost gives %v, want a refusal", err)
+	}
 	if strings.Contains(host.Daemon.Log(), "value multihost") {
 		t.Error("the daemon has started a process to read multihost")
 	}

@@ -34,6 +34,23 @@ func wantPrinted(t *testing.T, want string, args ...string) {
 	}
 }
 
+func TestAVolumeWithoutAnyParameterComesBack(t *testing.T) {
+	t.Cleanup(func() { host.Daemon.HasTrash = false; startPlugins(t) })
+	host.Daemon.HasTrash = true
+	startPlugins(t) // restarts the daemon
+	v := create(t, kind{name: "plain", sizeBytes: 64 << 20}, "plain")
+	v.up()
+	writeFile(t, v.target()+"/orders", "all of them")
+	v.down()
+	wantPrinted(t, "volumeHandle: "+v.id, "trash", "restore", "plain")
+	v.up()
+	if got, err := os.ReadFile(v.target() + "/orders"); err != nil || string(got) != "all of them" {
+		t.Errorf("got %q, %v", got, err)
+	}
+	v.down()
+	wantPrinted(t, v.id, "trash", "empty", "--yes")
+}
+
 // A locked, thick clone returns with its data, with and without the daemon.
 func TestTrashRestores(t *testing.T) {
 	startPlugins(t)

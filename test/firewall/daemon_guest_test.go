@@ -54,9 +54,9 @@ func TestDaemonKeepsTheRulesUntilTheyAreDisabled(t *testing.T) {
 		VolumeID: "tank/old", StagingPath: dir + "/old", Protocol: "nfs", Target: attach.Target{Server: "2001:db8::10", Share: "/old"},
 	}))
 	ip(t, node, "link add bpfin.cali type veth peer name bpfout.cali")
-	stop := serve("isolation: {enabled: true, allow: 198.51.100.9}")
+	stop := serve("isolation: {allow: 198.51.100.9}")
 	wantClosed(t, pod, nfs, nfs6, iscsi)
-	wantInCheck("WARN pod isolation Calico", "opens all NFS volumes of this node to [198.51.100.9/32]")
+	wantInCheck("FAIL pod isolation Calico", "opens all NFS volumes of this node to [198.51.100.9/32]")
 
 	conn, err := grpc.NewClient("unix://"+dir+"/csi.sock", grpc.WithTransportCredentials(insecure.NewCredentials()))
 	must(t, err)
@@ -92,7 +92,7 @@ func TestDaemonKeepsTheRulesUntilTheyAreDisabled(t *testing.T) {
 		t.Errorf("the rules were\n%s\nand after a boot are\n%s", before, after)
 	}
 
-	stop = serve("")
+	stop = serve("isolation: {enabled: false}")
 	wantOpen(t, pod, nfs, nfs6)
 	boot()
 	wantOpen(t, pod, nfs)

@@ -68,7 +68,7 @@ func (c *ReplicaCluster) restore(of UsedVolume, size string) UsedVolume {
 	disk := fmt.Sprintf(`"protocol":%q`, DiskProtocol)
 	parameters := cmp.Or(map[string]string{"nfs": `"protocol":"nfs"`, "encrypted": disk + `,"encryption":"on"`}[of.Name], disk)
 	c.Storage.Call("csi.v1.Controller/CreateVolume", fmt.Sprintf(
-		`{"name":%q,%s,"volume_capabilities":[%s],"parameters":{%s},"volume_content_source":{"snapshot":{"snapshot_id":"%s@s"}}}`, name, size, v.Capability, parameters, of.ID))
+		`{"name":%q,%s,"volume_capabilities":[%s],"parameters":{%s,"keepDeleted":"0"},"volume_content_source":{"snapshot":{"snapshot_id":"%s@s"}}}`, name, size, v.Capability, parameters, of.ID))
 	c.Attach(v)
 	c.Node.Sh("cmp -n 4096 " + of.Path + " " + v.Path)
 	return v

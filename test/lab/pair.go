@@ -2,19 +2,13 @@
 
 package lab
 
-import (
-	"testing"
-	"time"
-)
+import "testing"
 
 // These are the addresses of the first host and the node.
 const (
 	StorageAddress = "192.0.2.1"
 	NodeAddress    = "192.0.2.2"
 )
-
-// Outage is how long the node's disks wait for the storage host.
-const Outage = 10 * time.Minute
 
 // KeepState is a script that preserves the storage host's /etc and /var across boots.
 const KeepState = `
@@ -46,10 +40,10 @@ func (p *Pair) LeftNothing() {
 	}
 }
 
-// LeftNothingOnStorage expects the storage host to be without volumes and exports.
+// LeftNothingOnStorage expects the storage host to have no exports, and no volumes outside the trash.
 func (p *Pair) LeftNothingOnStorage() {
 	p.T.Helper()
-	if left := p.Storage.Sh("zfs list -H -o name -t all -r tank/csi | awk 'NR > 1 && $1 != \"tank/csi/.tombstones\" && $1 != \"tank/csi/.incoming\"'; ls /etc/exports.d; ls /sys/kernel/config/{target/iscsi,nvmet/*} | grep '^[in]qn' || true; cat /var/lib/nfs/etab"); left != "" {
+	if left := p.Storage.Sh("zfs list -H -o name,tarn:deleted -t all -r tank/csi | awk 'NR > 1 && $2 == \"-\" && $1 != \"tank/csi/.tombstones\" && $1 != \"tank/csi/.incoming\"'; ls /etc/exports.d; ls /sys/kernel/config/{target/iscsi,nvmet/*} | grep '^[in]qn' || true; cat /var/lib/nfs/etab"); left != "" {
 		p.T.Errorf("left on the storage host:\n%s", left)
 	}
 }

@@ -129,12 +129,12 @@ func (r row) wantOverHTTP(t *testing.T, s monitoring.Sources) {
 	r.want(t, "the severity", findAll(`tarn_problems\{reason="(\w+)",severity="`+r.severity.Label()+`".*\} 1\n`, metrics))
 }
 
-// wantInCheck also checks that no problem is a new cause for exit status 1.
+// wantInCheck also checks that exactly the critical problems cause exit status 1.
 func (r row) wantInCheck(t *testing.T, list []check.Finding) {
 	var reasons []status.Reason
 	for _, f := range list {
 		reasons = append(reasons, f.Reasons...)
-		if len(f.Reasons) > 0 && (f.Status == check.Warn) == (r.reason == status.MasterKeyDiffers) {
+		if len(f.Reasons) > 0 && (f.Status == check.Fail) != (r.severity == critical) {
 			t.Errorf("tarn check has the line %+v", f)
 		}
 	}

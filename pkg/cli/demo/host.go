@@ -54,7 +54,11 @@ func newHost(runner *run.Runner) (*host, error) {
 
 func (h *host) configFile() string { return filepath.Join(h.dir, "tarn.yaml") }
 
-const configFormat = `endpoint: %q
+// configFormat turns off what would outlast the demonstration: the trash, and the changes to the firewall and to the ZFS module.
+const configFormat = `defaultKeepDeleted: 0
+isolation: {enabled: false}
+allowUnsafeCloning: true
+endpoint: %q
 stateDir: %q
 runDir: %q
 instance: %s

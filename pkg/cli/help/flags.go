@@ -34,6 +34,7 @@ var flags = map[string]string{
 	"installation":          "select the backups of the installation with this `NAME`, or of all",
 	"interval":              "`DURATION` of each measurement",
 	"json":                  "same as --output json",
+	"keep-deleted":          "`DURATION` for which the trash keeps the deleted volume, such as 30d; 0 destroys it at once",
 	"local-access":          "use no network on the storage host, from the next attachment; --local-access=false turns that off",
 	"name":                  "search all levels for names that match a `PATTERN`, such as '*.pdf'",
 	"node/published":        "list only the volumes that are published to this `NODE`",

@@ -18,8 +18,9 @@ them. It never changes an existing object. If your own manifests have the claim,
 var volumeTopics = map[string]topic{
 	"protect": {
 		summary: "Show or set the snapshots, backups and rebind of volumes",
-		about: `Set the parameters snapshots, backup, backups, rebind and localAccess of existing
-volumes, and print the result. Without these flags, the command only prints.`,
+		about: `Set the parameters snapshots, backup, backups, rebind, keepDeleted and
+localAccess of existing volumes, and print the result. Without these flags, the
+command only prints.`,
 		warning: `A shorter schedule destroys the snapshots or backups that it no longer keeps.
 The command lists them, and asks first.`,
 		examples: `{tarn} protect shop/data --snapshots hourly=24,daily=7
@@ -104,8 +105,8 @@ The command never touches a volume that a PersistentVolume of this cluster names
 	},
 	"trash": {
 		summary: "List, restore or destroy deleted volumes",
-		about: `List, restore or destroy the volumes in the trash. If a StorageClass sets the
-parameter keepDeleted, Tarn keeps its deleted volumes in the trash for that long.`,
+		about: `List, restore or destroy the volumes in the trash. Tarn keeps a deleted volume
+there for seven days, or for as long as its parameter keepDeleted says.`,
 		examples: `{tarn} trash list
 {tarn} trash restore shop/data --storage-class tarn-nfs`,
 		tarn: variant{about: `The commands work with or without a running daemon.`},

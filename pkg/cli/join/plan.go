@@ -71,10 +71,6 @@ func (p *plan) configure(path string, proposal machines.Proposal) error {
 	if written.Mode == "" && p.before == nil {
 		p.own += "\nmode: " + modes[proposal.Role]
 	}
-	// A new node gets the default of `tarn init`. A file that has this section already would not parse.
-	if isolated := p.own + "\nisolation: {enabled: true}"; p.before == nil && proposal.Role == certs.Node && config.Decode(isolated, &written) == nil {
-		p.own = isolated
-	}
 	if written.SharedSettings == "" {
 		p.own += fmt.Sprintf("\nsharedSettings: %q\n", filepath.Join(written.StateDir, "shared.yaml"))
 	}

@@ -68,7 +68,7 @@ var commands = []command{
 	{path: "snapshots create", operands: "[CLAIM...]", passed: "name/snapshot keep/snapshot" + formats, scope: oneNamespace, traits: live},
 	{path: "rollback", operands: "CLAIM SNAPSHOT", passed: "destroy-newer dry-run storage-class/blocked yes" + formats, traits: live},
 	{path: "clone", operands: "CLAIM SNAPSHOT", passed: "as/clone full storage-class", own: "apply pv-only", traits: live, run: (*call).clone},
-	{path: "protect", operands: "[CLAIM...]", passed: "all snapshots backup backups rebind local-access yes" + formats, scope: givenNamespace, traits: live},
+	{path: "protect", operands: "[CLAIM...]", passed: "all snapshots backup backups keep-deleted rebind local-access yes" + formats, scope: givenNamespace, traits: live},
 	{path: "import", operands: "[CLAIM...]", passed: "host/import", own: "from-class storage-class/import dry-run leave-snapshots undo finish", scope: givenNamespace, run: (*call).importClaims},
 	{path: "backup password", traits: offline, run: (*call).printPassword},
 	{path: "backup init", passed: "target host accept" + formats},

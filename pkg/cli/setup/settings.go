@@ -61,25 +61,6 @@ func (s *settings) try(lines string) (config.Config, error) {
 	return trial.load()
 }
 
-var isolationKey = regexp.MustCompile(`(?mi)^\s*["']?isolation["']?\s*:`)
-
-// addIsolation isolates the pods of a node, unless the file has that section.
-func (s *settings) addIsolation() error {
-	if !s.current.HasNode() || isolationKey.MatchString(s.text()) {
-		return nil
-	}
-	return s.add("isolation: {enabled: true}\n")
-}
-
-// addOutage lets iSCSI disks wait for a reboot of the storage host, unless the file sets that time.
-func (s *settings) addOutage() error {
-	var written config.Config
-	if err := written.Parse(s.path, s.text()); err != nil || written.ISCSIOutage != 0 || !s.current.HasShortISCSIOutage() {
-		return err
-	}
-	return s.add(fmt.Sprintf("iscsiOutage: %.0fm\n", config.AdvisedISCSIOutage.Minutes()))
-}
-
 // apply adds a line for each of --mode, --protocols, --node-network and --local-only that changes a setting.
 // On a host that is already configured, apply only verifies that all flags agree with the
 // file.

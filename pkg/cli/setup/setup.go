@@ -157,13 +157,7 @@ func (s *setup) configure(ctx context.Context) (*settings, error) {
 	if err := file.apply(s.Options); err != nil || file.configured {
 		return file, err
 	}
-	if err := s.interview(ctx, file); err != nil {
-		return nil, err
-	}
-	if file.current.LocalOnly {
-		return file, nil
-	}
-	return file, errors.Join(file.addIsolation(), file.addOutage())
+	return file, s.interview(ctx, file)
 }
 
 func (s *setup) plan(ctx context.Context, file *settings) ([]step, error) {

@@ -91,7 +91,7 @@ func TestInitIsSafeToRepeat(t *testing.T) {
 		t.Fatalf("ran %q:\n%s", got, out)
 	}
 	keyFile := filepath.Join(filepath.Dir(h.file), "master.key")
-	want := h.template + "\npools:\n  - name: tank\n    parent: tank/csi\n    addresses: [192.0.2.10]\nisolation: {enabled: true}\niscsiOutage: 30m\n" + read(t, keyFile)
+	want := h.template + "\npools:\n  - name: tank\n    parent: tank/csi\n    addresses: [192.0.2.10]\n" + read(t, keyFile)
 	h.changes, h.answers["systemctl show"] = nil, "LoadState=loaded ActiveState=active UnitFileState=enabled"
 	for result, list := range map[string][]Options{
 		"Tarn is running": {{}, {Pool: "tank", Protocols: []string{"both"}}, {Pool: "tank=tank/csi", Mode: "All", Addresses: []string{"192.0.2.10"}}},
@@ -222,40 +222,6 @@ func TestInitEndsWithProblemsAndTheNextStep(t *testing.T) {
 		if !regexp.MustCompile(`tarn check\nWARN  clock  is wrong\nTarn is running.*\nNext: .*` + next + `.*\n$`).MatchString(out) {
 			t.Errorf("%s:\n%s", mode, out)
 		}
-	}
-}
-
-func TestNewHostsIsolatePods(t *testing.T) {
-	for lines, added := range map[string]bool{
-		"": true, "# isolation:": true, "mode: controller": false, "isolation:\n  enabled: false": false,
-		"pools: [{name: tank, parent: tank/csi, addresses: 192.0.2.10}]": false,
-	} {
-		h := newFakeHost(t)
-		if err := os.WriteFile(h.file, []byte(h.template+"\n"+lines), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if out := h.init(t, Options{Yes: true}, ""); !strings.Contains(out, "Tarn is running") || strings.Contains(read(t, h.file), "\nisolation: {enabled: true}\n") != added {
-			t.Errorf("%q:\n%s", lines, out)
-		}
-	}
-}
-
-func TestNewHostsWaitForARebootOfTheStorageHost(t *testing.T) {
-	for lines, added := range map[string]bool{
-		"": true, "mode: controller": false, "protocols: nfs": false, "iscsiOutage: 2m": false, "directory: {servers: 192.0.2.10}": false,
-		"pools: [{name: tank, parent: tank/csi, addresses: 192.0.2.10}]": false,
-	} {
-		h := newFakeHost(t)
-		if err := os.WriteFile(h.file, []byte(h.template+"\n"+lines), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if out := h.init(t, Options{Yes: true}, ""); !strings.Contains(out, "Tarn is running") || strings.Contains(read(t, h.file), "\niscsiOutage: 30m\n") != added {
-			t.Errorf("%q:\n%s", lines, out)
-		}
-	}
-	h := newFakeHost(t)
-	if out := h.init(t, Options{Mode: "node"}, "192.0.2.1\n"); !strings.HasSuffix(read(t, h.file), "iscsiOutage: 30m\n") {
-		t.Errorf("on a node:\n%s", out)
 	}
 }
 

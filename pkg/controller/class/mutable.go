@@ -12,7 +12,7 @@ import (
 // MutableParameters returns the sorted names of the parameters that can change on a volume of the
 // protocol. If the protocol is "", the result covers all protocols.
 func MutableParameters(protocol string) []string {
-	list := slices.Clone(policyParameters)
+	list := append(slices.Clone(policyParameters), ParamKeepDeleted)
 	for name, rule := range zfsProperties {
 		if rule.mutable && (protocol == "" || rule.kind == 0 || rule.kind == volume.KindOf(protocol)) {
 			list = append(list, "zfs."+name)
@@ -23,7 +23,7 @@ func MutableParameters(protocol string) []string {
 }
 
 // ParseMutable validates mutable parameters for the given protocol and converts them to ZFS
-// properties. It skips the metadata keys that CSI sidecars add, and the parameters of a Policy.
+// properties. It skips the metadata keys that CSI sidecars add, the parameters of a Policy, and keepDeleted.
 func ParseMutable(protocol string, m map[string]string) (map[string]string, error) {
 	m, err := Normalize(m, KnownParameters())
 	if err != nil {
@@ -34,7 +34,7 @@ func ParseMutable(protocol string, m map[string]string) (map[string]string, erro
 	for _, key := range slices.Sorted(maps.Keys(m)) {
 		// Skip metadata keys, except fstype, which is rejected below. If fstype were skipped, the
 		// call would succeed although the filesystem type had not changed.
-		if IsIgnoredKey(key) && key != "csi.storage.k8s.io/fstype" || slices.Contains(policyParameters, key) {
+		if IsIgnoredKey(key) && key != "csi.storage.k8s.io/fstype" || slices.Contains(policyParameters, key) || key == ParamKeepDeleted {
 			continue
 		}
 		if !slices.Contains(can, key) {

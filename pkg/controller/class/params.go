@@ -36,8 +36,10 @@ type Params struct {
 	Ephemeral bool
 	// MountOptions apply if the capability has no mount flags.
 	MountOptions string
-	// KeepDeleted is how long the volume stays in the trash after its deletion.
+	// KeepDeleted is how long the volume stays in the trash after its deletion. SkipsTrash is true if someone has
+	// set that time to zero. Without either, the host's default applies.
 	KeepDeleted time.Duration
+	SkipsTrash  bool
 	Encryption
 }
 
@@ -101,7 +103,7 @@ var zfsPatterns = sync.OnceValue(func() map[string]*regexp.Regexp {
 
 var baseParameters = []string{
 	"pool", "protocol", "fsType", "thin", "squash", "anonuid", "anongid",
-	"mode", "uid", "gid", "mountOptions", "cloneMode", "encryption", "kms", "relock", "keepDeleted",
+	"mode", "uid", "gid", "mountOptions", "cloneMode", "encryption", "kms", "relock", ParamKeepDeleted,
 }
 
 // A router replaces ParamSelector with ParamPool before a request reaches a host.
@@ -194,8 +196,8 @@ func (p *Params) set(key, value string) error {
 		p.Full = value == cloneFull
 	case "encryption", "kms", "relock":
 		return p.setEncryption(key, value)
-	case "keepDeleted":
-		return parseKeepDeleted(value, &p.KeepDeleted)
+	case ParamKeepDeleted:
+		return p.setKeepDeleted(value)
 	case "squash":
 		if value != "none" && value != "root" && value != "all" {
 			return InvalidParam(key, value, "none, root or all")
@@ -340,8 +342,8 @@ func (p Params) Canonical() map[string]string {
 	if p.Ephemeral {
 		m[ParamEphemeral] = "true"
 	}
-	if p.KeepDeleted > 0 {
-		m["keepDeleted"] = p.KeepDeleted.String()
+	if p.HasKeepDeleted() {
+		m[ParamKeepDeleted] = p.KeepDeleted.String()
 	}
 	p.storeEncryption(m)
 	for k, v := range p.ZFS {

@@ -100,8 +100,11 @@ func (r Rules) parseVariant(protocol string, parameters, mutable map[string]stri
 		return Variant{}, err
 	}
 	policy, err := PolicyChangeOf(parameters, mutable).Apply(Policy{}, p)
-	if _, isSet := parameters["keepDeleted"]; policy.Rebind && isSet && p.KeepDeleted == 0 {
-		return Variant{}, fault.New(fault.Invalid, "parameter rebind needs the trash, but keepDeleted is 0: remove one of them")
+	if err != nil {
+		return Variant{}, err
+	}
+	if p, err = p.WithKeepDeletedOf(parameters, policy); err == nil {
+		p, err = p.WithKeepDeletedOf(mutable, policy)
 	}
 	return Variant{Params: p, Properties: Merge(p.ZFS, native), Policy: policy}, err
 }

@@ -18,7 +18,7 @@ func (p *Pool) closeParent(ctx context.Context) {
 	case !isMounted || dir == "/" || p.Parent == zfs.PoolOf(p.Parent):
 		err = fmt.Errorf("parent %s has no directory that only volumes use: restrict the volumes with the parameter mode, and set closeParents to false", p.Parent)
 	default:
-		err = p.cfg.CloseParent(dir)
+		err = p.cfg.CloseParent(ctx, dir)
 	}
 	if p.set.logOnce.IsNewError("close "+p.Name, err) {
 		p.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot keep the host's users out of the volumes")

@@ -16,7 +16,7 @@ import (
 func TestAParentThatCannotBeClosedStillServes(t *testing.T) {
 	var closed []string
 	e := rig.New(t, func(c *controller.Config) {
-		c.CloseParent = func(dir string) error {
+		c.CloseParent = func(_ context.Context, dir string) error {
 			closed = append(closed, dir)
 			return errors.New("the pool is full")
 		}
@@ -31,7 +31,7 @@ func TestAParentThatCannotBeClosedStillServes(t *testing.T) {
 func TestTheRootOfAZFSPoolStaysOpen(t *testing.T) {
 	e := rig.New(t)
 	e.Config.Pools = []pool.Config{{Name: "tank", Parent: zfs.PoolOf(rig.Parent), CHAP: volume.CHAPNone, Addresses: e.Config.Pools[0].Addresses}}
-	e.Config.CloseParent = func(dir string) error {
+	e.Config.CloseParent = func(_ context.Context, dir string) error {
 		t.Errorf("%s is closed", dir)
 		return nil
 	}
@@ -50,7 +50,7 @@ func (mountedAtRoot) MountedAt(context.Context, string) (string, bool, error) { 
 func TestTheRootDirectoryStaysOpen(t *testing.T) {
 	e := rig.New(t)
 	e.Config.Host = mountedAtRoot{e.Config.Host}
-	e.Config.CloseParent = func(dir string) error {
+	e.Config.CloseParent = func(_ context.Context, dir string) error {
 		t.Errorf("%s is closed", dir)
 		return nil
 	}

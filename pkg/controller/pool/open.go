@@ -36,6 +36,7 @@ func (p *Pool) claim(ctx context.Context) error {
 			return err
 		}
 	}
+	p.needsIsolation.Store(record.NeedsIsolation(d) || isNew(d))
 	if err := p.suspendUnfinished(ctx, d); err != nil {
 		return err
 	}
@@ -50,13 +51,25 @@ func (p *Pool) claim(ctx context.Context) error {
 	return nil
 }
 
+// isNew reports whether no driver has served a parent dataset, or the one of which it is a backup.
+func isNew(parent zfs.Dataset) bool { return !record.ReadDriverMark(parent).Own }
+
+// NeedsIsolation reports whether nodes may mount the pool's NFS volumes only if they isolate their pods. That is false
+// for a pool from before version 0.7.0, because an upgrade must not keep its pods from starting.
+func (p *Pool) NeedsIsolation() bool { return p.needsIsolation.Load() }
+
 // markParent marks the parent dataset as owned by this driver. The caller must be within WithMarkLock.
 func (p *Pool) markParent(ctx context.Context) error {
 	// A first round can have made the parent a standby since the caller has read it. The mark would make it active again.
-	if _, err := p.ReadParent(ctx); err != nil {
+	d, err := p.ReadParent(ctx)
+	if err != nil {
 		return err
 	}
-	if err := p.cfg.ZFS.Set(ctx, p.Parent, record.DriverSetting(p.cfg.Driver)); err != nil {
+	marks := []zfs.Setting{record.DriverSetting(p.cfg.Driver)}
+	if isNew(d) {
+		marks = append(marks, record.IsolationSetting)
+	}
+	if err := p.cfg.ZFS.SetAll(ctx, p.Parent, marks); err != nil {
 		return WrapError(err, "mark parent dataset %s as owned by this driver", p.Parent)
 	}
 	// Create the container datasets for tombstones and incoming copies now. Otherwise a later

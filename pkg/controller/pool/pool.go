@@ -56,6 +56,7 @@ type Pool struct {
 	// outgoingCopies counts the running full copies from this pool to other pools.
 	outgoingCopies atomic.Int32
 	changes        atomic.Uint64
+	needsIsolation atomic.Bool
 	// jobs is the set of running jobs.
 	jobs sync.Map
 	// markLock belongs to WithMarkLock.

@@ -44,7 +44,7 @@ type Options struct {
 	// CheckResize returns fault.Precondition if a zvol must keep its size for now.
 	CheckResize func(r *record.Volume) error
 	// CloseParent keeps the host's users out of the directory of a parent. It is nil if parents stay open.
-	CloseParent func(dir string) error
+	CloseParent func(ctx context.Context, dir string) error
 	// OnOpen is called with the parent dataset whenever a pool is opened.
 	OnOpen func(ctx context.Context, p *Pool, parent zfs.Dataset)
 	// LiveClients returns the clients whose state must survive when a busy filesystem is released.

@@ -72,6 +72,9 @@ func (c creation) difference(r *record.Volume) string {
 	// Compare the protocol first. If the protocols differ, their default parameters also differ,
 	// and the error would otherwise mention a parameter that the user never set.
 	for _, key := range append([]string{"protocol"}, slices.Sorted(maps.Keys(class.Merge(want, r.Request.Parameters)))...) {
+		if key == class.ParamKeepDeleted { // it can have changed since, and version 0.6.0 has not stored a zero
+			continue
+		}
 		if was, is := r.Request.Parameters[key], want[key]; class.NormalizeValue(key, was) != class.NormalizeValue(key, is) {
 			return fmt.Sprintf("parameter %s was %q and is now %q", key, was, is)
 		}

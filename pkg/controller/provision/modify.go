@@ -45,6 +45,17 @@ func (pr *Provisioner) Modify(ctx context.Context, volumeID string, mutable map[
 		if err != nil {
 			return err
 		}
+		changed, err := rec.Params.WithKeepDeletedOf(mutable, policy)
+		if err != nil {
+			return err
+		}
+		if changed.KeepDeleted != rec.Params.KeepDeleted || changed.SkipsTrash != rec.Params.SkipsTrash {
+			request, err := rec.WithKeepDeleted(changed.KeepDeleted)
+			if err != nil {
+				return err
+			}
+			settings = append(settings, request)
+		}
 		for _, s := range settings {
 			want[s.Name] = s.Value
 		}

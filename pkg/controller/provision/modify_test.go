@@ -165,7 +165,7 @@ func TestEveryMutableParameterCanChange(t *testing.T) {
 	values := map[string]string{
 		"zfs.atime": "off", "zfs.checksum": "sha256", "zfs.compression": "zle", "zfs.copies": "2", "zfs.dedup": "on", "zfs.logbias": "throughput",
 		"zfs.primarycache": "metadata", "zfs.recordsize": "16K", "zfs.secondarycache": "none", "zfs.sync": "disabled",
-		"snapshots": "daily=7", "backup": "offsite", "backups": "weekly=4", "rebind": "true", "localAccess": "true",
+		"snapshots": "daily=7", "backup": "offsite", "backups": "weekly=4", "rebind": "true", "localAccess": "true", "keepDeleted": "30d",
 	}
 	if got := class.MutableParameters(""); !slices.Equal(got, slices.Sorted(maps.Keys(values))) {
 		t.Errorf("mutable are %q", got)

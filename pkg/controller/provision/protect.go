@@ -29,16 +29,19 @@ type ProtectRequest struct {
 	OnlyCheck bool `json:"onlyCheck,omitempty"`
 }
 
-// Protect changes the policy of existing volumes, and passes each result to done. It changes nothing
+// Protect changes the policy and the keepDeleted of existing volumes, and passes each result to done. It changes nothing
 // unless the request is valid for all of them. After that, the failure of one volume does not stop the others.
 func (pr *Provisioner) Protect(ctx context.Context, req ProtectRequest, done func(report.Protection)) error {
 	volumes, err := pr.selectVolumes(ctx, req)
 	if err != nil {
 		return err
 	}
-	change, policies := class.PolicyChangeOf(req.Parameters), make([]class.Policy, len(volumes))
+	change, rows := class.PolicyChangeOf(req.Parameters), make([]report.Protection, len(volumes))
+	if keep, isSet := req.Parameters[class.ParamKeepDeleted]; isSet {
+		change[class.ParamKeepDeleted] = keep
+	}
 	for i, r := range volumes {
-		if policies[i], _, err = pr.changePolicy(r, change); err != nil {
+		if rows[i], err = pr.protectionAfter(r, change); err != nil {
 			return fmt.Errorf("cannot protect volume %s: %w", r.ID, err)
 		}
 	}
@@ -47,7 +50,7 @@ func (pr *Provisioner) Protect(ctx context.Context, req ProtectRequest, done fun
 	}
 	var failures error
 	for i, r := range volumes {
-		row := protectionOf(r, policies[i])
+		row := rows[i]
 		if len(change) > 0 {
 			err = pr.Modify(ctx, r.ID.String(), change)
 		} else if r.PolicyErr != nil {
@@ -69,12 +72,22 @@ func (pr *Provisioner) Protect(ctx context.Context, req ProtectRequest, done fun
 	return failures
 }
 
-func protectionOf(r *record.Volume, p class.Policy) report.Protection {
-	row := report.Protection{Owner: record.ReadOwner(r.Dataset), Volume: r.ID.String(), UUID: r.UUID, Snapshots: p.Snapshots.String(), Backup: p.Backup, Rebind: p.Rebind, LocalAccess: p.LocalAccess, Warning: p.Warning(r.Params)}
+// protectionAfter validates a change, and describes its result.
+func (pr *Provisioner) protectionAfter(r *record.Volume, change map[string]string) (report.Protection, error) {
+	p, _, err := pr.changePolicy(r, change)
+	if err != nil {
+		return report.Protection{}, err
+	}
+	params, err := r.Params.WithKeepDeletedOf(change, p)
+	row := report.Protection{
+		Owner: record.ReadOwner(r.Dataset), Volume: r.ID.String(), UUID: r.UUID, Snapshots: p.Snapshots.String(), Backup: p.Backup,
+		Rebind: p.Rebind, LocalAccess: p.LocalAccess, Warning: p.Warning(r.Params),
+		KeepDeleted: class.FormatKeepDeleted(params.TimeInTrash(p.Rebind, pr.bin.DefaultTime())),
+	}
 	if p.Backup != "" || !p.Backups.IsZero() {
 		row.Backups = p.BackupRule().String()
 	}
-	return row
+	return row, err
 }
 
 // selectVolumes skips ephemeral volumes unless they are named, and the pools that another host has.

@@ -41,6 +41,7 @@ func publishContext(p *pool.Pool, r *record.Volume, pub record.Publication, form
 	if r.Params.Kind() == volume.Disk {
 		c.Format, c.Zeroed, c.Root, c.Multipath = format.rule, format.isZeroed, r.NewRoot(), p.Multipath
 	}
+	c.NeedsIsolation = r.Params.Kind() == volume.Filesystem && !pub.IsLocal() && p.NeedsIsolation()
 	if pub.IsLocal() {
 		c.Dataset, c.Multipath = r.Dataset.Name, false
 	}

@@ -46,8 +46,7 @@ func (g *Registry) hold(ctx context.Context, list []Candidate, records []*record
 		switch {
 		case c.Place != record.InTrash, h == HoldNone, isReplaced && h != HoldAll, h == HoldForRebind && !c.HasRebind:
 		case h == HoldRenewed:
-			keep, _ := records[i].Retention() // if it is unknown, the shortest hold applies
-			g.bin.HoldFor(ctx, records[i], keep)
+			g.bin.HoldFor(ctx, records[i], g.bin.Retention(records[i]).Time) // if it is unknown, the shortest hold applies
 		default:
 			g.bin.Hold(ctx, records[i])
 		}

@@ -37,7 +37,7 @@ func TestRebindImpliesATrash(t *testing.T) {
 	wantKept("pvc-2", 30*day)
 	h.rebind("pvc-3", fromTrash)
 	rig.Must(t, h.Pool.Put(dataset("pvc-3"), volume.PropPolicy, `{"rebind":tru`))
-	wantKept("pvc-3", 7*day)
+	wantKept("pvc-3", 30*day) // a class without a time does not shorten it
 	rig.Must(t, h.Trash().Discard(t.Context(), h.Trashed("pvc-3")))
 	h.cluster.Bind(h.request("pvc-4"), "has no backup")
 }

@@ -48,7 +48,10 @@ func (w Wish) Fit(id string, stored record.Request, bytes int64) (class.Params, 
 	if cause := w.misfit(had, wants, stored.Capabilities, bytes); cause != "" {
 		return had, fault.New(fault.Unavailable, "the claim's earlier volume %s %s: recreate the claim with matching settings, or %s", id, cause, AskForEmpty)
 	}
-	had.MountOptions, had.KeepDeleted = wants.MountOptions, wants.KeepDeleted
+	had.MountOptions = wants.MountOptions
+	if wants.HasKeepDeleted() {
+		had.KeepDeleted, had.SkipsTrash = wants.KeepDeleted, wants.SkipsTrash
+	}
 	had.Squash, had.AnonUID, had.AnonGID = wants.Squash, wants.AnonUID, wants.AnonGID
 	return had, w.CheckMountOptions(had)
 }

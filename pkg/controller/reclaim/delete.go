@@ -16,8 +16,7 @@ import (
 //
 // A volume that has snapshots or clones cannot be destroyed yet, so it is renamed to a
 // hidden dataset, called a tombstone. The volume name can then be reused, and the snapshots
-// and clones remain usable. A volume with the parameter keepDeleted always becomes a tombstone,
-// and so does a volume whose stored parameters are unreadable.
+// and clones remain usable. A volume that goes to the trash always becomes a tombstone.
 //
 // Delete returns fault.Precondition while the volume is published or in use.
 func (rc *Reclaimer) Delete(ctx context.Context, volumeID string) error {
@@ -88,8 +87,8 @@ func (rc *Reclaimer) remove(ctx context.Context, p *pool.Pool, r *record.Volume)
 	if err := rc.makeIdle(ctx, p, r); err != nil {
 		return err
 	}
-	keep, isRetentionKnown := r.Retention()
-	if goesToTrash := keep > 0 || !isRetentionKnown || r.HasOpenImport(); goesToTrash {
+	keep := rc.bin.Retention(r)
+	if goesToTrash := keep.Time > 0 || keep.IsUnknown || r.HasOpenImport(); goesToTrash {
 		return rc.destroyer.RemoveDataset(ctx, p, r, rc.bin.Put)
 	}
 	return rc.guard.WithRoom(ctx, func() error { return rc.destroyer.RemoveDataset(ctx, p, r, rc.destroyer.DestroyOrHide) }, room.NeedsBytes(p, 0))

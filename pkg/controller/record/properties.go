@@ -52,6 +52,15 @@ func DriverSetting(driver string) zfs.Setting {
 	return zfs.Setting{Name: volume.PropDriver, Value: driver}
 }
 
+// NeedsIsolation reports whether a parent dataset has volume.PropIsolation.
+func NeedsIsolation(parent zfs.Dataset) bool {
+	value, _ := parent.Own(volume.PropIsolation)
+	return value == volume.IsolationRequired
+}
+
+// IsolationSetting is the property that NeedsIsolation reads.
+var IsolationSetting = zfs.Setting{Name: volume.PropIsolation, Value: volume.IsolationRequired}
+
 // ReadFingerprint returns the fingerprint of the CHAP master key that a parent dataset has used.
 func ReadFingerprint(parent zfs.Dataset) (fingerprint string, recorded bool) {
 	return parent.Own(volume.PropMasterKey)

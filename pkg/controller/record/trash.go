@@ -68,27 +68,39 @@ func (r *Volume) HasOpenImport() bool {
 	return exists
 }
 
-// Retention returns how long the volume must stay in the trash after its deletion. The second
-// result is false if the stored request is too damaged to show that. Retention reads the request
-// itself, because r.Params can be empty if another property is damaged.
-func (r *Volume) Retention() (time.Duration, bool) {
+// Retention is how long a volume must stay in the trash after its deletion.
+type Retention struct {
+	Time time.Duration
+	// IsDefault is true if nobody has asked for a time. IsUnknown is true if the stored request is too damaged to show one.
+	IsDefault, IsUnknown bool
+}
+
+// Retention returns the volume's own time, or else the host's default. It reads the request itself, because r.Params
+// can be empty if another property is damaged.
+func (r *Volume) Retention(byDefault time.Duration) Retention {
 	if ReadOwner(r.Dataset).Pod != "" { // only an ephemeral volume belongs to a pod
-		return 0, true
+		return Retention{}
 	}
 	stored, ok := readJSON[Request](r.Dataset, volume.PropRequest)
 	if !ok {
-		return 0, false
+		return Retention{IsUnknown: true}
 	}
 	if stored.Parameters[class.ParamEphemeral] == "true" {
-		return 0, true
+		return Retention{}
 	}
-	if d, _ := input.Duration(stored.Parameters["keepDeleted"]); d > 0 {
-		return d, true
+	if d, _ := input.Duration(stored.Parameters[class.ParamKeepDeleted]); d > 0 {
+		return Retention{Time: d}
 	}
 	p, err := class.FromCanonical(stored.Parameters)
-	isKnown := err == nil && p.Protocol != ""
-	if isKnown && r.MayRebind() {
-		return class.KeepForRebind, true
+	if err != nil || p.Protocol == "" {
+		return Retention{IsUnknown: true}
 	}
-	return 0, isKnown
+	return Retention{Time: p.TimeInTrash(r.MayRebind(), byDefault), IsDefault: !p.HasKeepDeleted() && !r.MayRebind()}
+}
+
+// WithKeepDeleted returns the volume's stored request with another time in the trash.
+func (r *Volume) WithKeepDeleted(d time.Duration) (zfs.Setting, error) {
+	changed := r.Request
+	changed.Parameters = class.Merge(changed.Parameters, map[string]string{class.ParamKeepDeleted: d.String()})
+	return jsonSetting(volume.PropRequest, changed)
 }

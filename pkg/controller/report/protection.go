@@ -12,5 +12,7 @@ type Protection struct {
 	Backups     string       `json:"backups"`
 	Rebind      bool         `json:"rebind"`
 	LocalAccess bool         `json:"localAccess,omitempty"`
-	Warning     string       `json:"warning,omitempty"`
+	// KeepDeleted is empty from a host of version 0.6.0, which ignores that parameter here.
+	KeepDeleted string `json:"keepDeleted,omitempty"`
+	Warning     string `json:"warning,omitempty"`
 }

@@ -19,6 +19,8 @@ type Config struct {
 	ZFS pool.ZFS
 	// DeleteForeignSnapshots lets an eviction destroy snapshots that other tools created.
 	DeleteForeignSnapshots bool
+	// KeepDeleted is the time of a volume without its own.
+	KeepDeleted time.Duration
 	// ReconcileInterval is the pause after a successful reconcile.
 	ReconcileInterval time.Duration
 	Log               logrus.FieldLogger

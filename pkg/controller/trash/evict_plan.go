@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 
@@ -69,20 +70,31 @@ func newTrashGraph(tombstones []*record.Volume, list []trashed, found record.Des
 			}
 		}
 	}
-	// A volume without an expiry has a damaged record, and its owner has not chosen to lose it.
-	for _, expires := range []bool{true, false} {
-		for _, e := range list {
-			if n := g.nodes[e.Dataset]; n != nil && e.Expires.IsZero() != expires {
-				n.entry = &e
-				if e.record.IsGuarded() {
-					g.guarded = append(g.guarded, e)
-				} else {
-					g.trash = append(g.trash, e)
-				}
-			}
+	byRank := func(a, b trashed) int { return cmp.Compare(a.evictionRank(), b.evictionRank()) }
+	for _, e := range slices.SortedStableFunc(slices.Values(list), byRank) {
+		n := g.nodes[e.Dataset]
+		if n == nil {
+			continue
+		}
+		n.entry = &e
+		if e.record.IsGuarded() {
+			g.guarded = append(g.guarded, e)
+		} else {
+			g.trash = append(g.trash, e)
 		}
 	}
 	return g
+}
+
+// evictionRank is lowest for the volumes that are evicted first.
+func (e trashed) evictionRank() int {
+	switch {
+	case e.Expires.IsZero(): // its record is damaged, and its owner has not chosen to lose it
+		return 2
+	case e.isKeptByDefault: // this includes the temporary volumes of backup tools
+		return 0
+	}
+	return 1
 }
 
 // keepsTombstone reports whether a snapshot prevents the eviction of its tombstone.
@@ -175,7 +187,7 @@ func (g trashGraph) freeable() map[string]int64 {
 }
 
 // plan returns the steps that free the given number of bytes, or nil if even an empty trash would
-// not free them. It prefers the oldest volumes, and omits each volume that the plan does not need.
+// not free them. It follows the order of g.trash, and omits each volume that the plan does not need.
 func (g trashGraph) plan(bytes int64) []eviction {
 	count := sort.Search(len(g.trash)+1, func(n int) bool { return g.gain(g.trash[:n]) >= bytes })
 	if count > len(g.trash) {

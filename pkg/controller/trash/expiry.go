@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/controller/class"
+	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // maxOverdue is how long after its expiry a volume may first be seen without raising doubts about
@@ -80,9 +80,9 @@ func (c *expiryClock) check(list []trashed, now instant) (expired, postponed []t
 func remainingTime(e trashed, wall time.Time) time.Duration {
 	left := e.Expires.Sub(wall)
 	if e.Deleted.IsZero() { // an administrator wrote the mark
-		return min(left, class.MaxKeepDeleted)
+		return min(left, volume.MaxKeepDeleted)
 	}
-	period := min(e.Expires.Sub(e.Deleted).Abs(), class.MaxKeepDeleted)
+	period := min(e.Expires.Sub(e.Deleted).Abs(), volume.MaxKeepDeleted)
 	if left < -maxOverdue {
 		return period
 	}

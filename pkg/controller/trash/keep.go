@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
@@ -46,7 +45,6 @@ func (b *Bin) keep(ctx context.Context, p *pool.Pool, r *record.Volume, reason r
 		return err
 	}
 	now := time.Now().UTC()
-	keep, _ := r.Retention()
-	r.Trash = &record.TrashMark{At: now, Until: now.Add(max(keep, class.KeepForRebind)), IsClaimed: reason == record.WasReplaced, Reason: reason}
+	r.Trash = &record.TrashMark{At: now, Until: now.Add(max(b.Retention(r).Time, volume.DefaultKeepDeleted)), IsClaimed: reason == record.WasReplaced, Reason: reason}
 	return b.markAndMove(ctx, p, r, append(identity, further...)...)
 }

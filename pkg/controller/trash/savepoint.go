@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/controller/room"
@@ -96,7 +95,7 @@ func (b *Bin) takeSavepoint(ctx context.Context, p *pool.Pool, permit room.Permi
 	}
 	point.Until = point.At.Add(rebind.Keep)
 	if rebind.Keep == 0 {
-		point.Until = point.At.Add(class.KeepForRebind)
+		point.Until = point.At.Add(volume.DefaultKeepDeleted)
 	}
 	points.Kept, points.Last = slices.Concat(points.Without(point.Name()).Kept, []record.Savepoint{point}), record.Saving{Volume: rebind.To.Component, Savepoint: point}
 	if err := b.storeSavepoints(ctx, d.Name, points); err != nil {

@@ -34,18 +34,24 @@ func (b *Bin) markAndMove(ctx context.Context, p *pool.Pool, r *record.Volume, f
 	return b.destroyer.MoveToTombstones(ctx, p, r)
 }
 
+// Retention returns how long this host keeps a volume after its deletion.
+func (b *Bin) Retention(r *record.Volume) record.Retention { return r.Retention(b.cfg.KeepDeleted) }
+
+// DefaultTime returns Config.KeepDeleted.
+func (b *Bin) DefaultTime() time.Duration { return b.cfg.KeepDeleted }
+
 // moveToTrash keeps a deleted volume for its own retention.
 func (b *Bin) moveToTrash(ctx context.Context, p *pool.Pool, r *record.Volume) error {
 	now := time.Now().UTC()
 	r.Trash = &record.TrashMark{At: now, Reason: record.WasDeleted}
-	keep, known := r.Retention()
-	if known && !r.HasOpenImport() {
-		r.Trash.Until = now.Add(keep)
+	keep := b.Retention(r)
+	if !keep.IsUnknown && !r.HasOpenImport() {
+		r.Trash.Until = now.Add(keep.Time)
 	}
 	if err := b.markAndMove(ctx, p, r); err != nil {
 		return err
 	}
-	if !known {
+	if keep.IsUnknown {
 		b.pools.Log(r.ID).WithField("property", volume.PropRequest).Warn("moved damaged volume to the trash, where it does not expire")
 		return nil
 	}
@@ -91,10 +97,13 @@ type trashed struct {
 	record    *record.Volume
 	snapshots []zfs.Dataset
 	isClaimed bool
+	// isKeptByDefault is true if nobody has asked to keep the volume.
+	isKeptByDefault bool
 }
 
 func (b *Bin) trashEntry(r *record.Volume, usedBytes int64, snapshots []zfs.Dataset) trashed {
-	return trashed{record: r, snapshots: snapshots, isClaimed: r.Trash.IsClaimed, TrashEntry: report.TrashEntry{
+	isKeptByDefault := r.Trash.Reason == record.WasDeleted && b.Retention(r).IsDefault
+	return trashed{record: r, snapshots: snapshots, isClaimed: r.Trash.IsClaimed, isKeptByDefault: isKeptByDefault, TrashEntry: report.TrashEntry{
 		ID: r.ID.String(), UUID: r.UUID, Dataset: r.Dataset.Name, Owner: record.ReadOwner(r.Dataset), Protocol: r.Params.Protocol,
 		SizeBytes: r.SizeBytes, UsedBytes: usedBytes, Deleted: r.Trash.At, Expires: r.Trash.Until,
 		Reason: r.Trash.Reason, LastBackup: r.LastBackup(), Held: slices.ContainsFunc(snapshots, b.mustKeepSnapshot),

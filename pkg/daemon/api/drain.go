@@ -24,9 +24,14 @@ const (
 const servedInterval = 250 * time.Millisecond
 
 // HandleDrains registers the calls of tarn pool drain. If the directory is off, the controller
-// refuses both calls without using d.
-func HandleDrains(commands *admin.Server, volumes *controller.Service, d move.Followers) {
+// refuses both calls without using d. check can refuse a drain that is not forced.
+func HandleDrains(commands *admin.Server, volumes *controller.Service, d move.Followers, check func(ctx context.Context, pool string) error) {
 	DrainPool.Handle(commands, func(ctx context.Context, r move.DrainRequest, report func(string)) (move.DrainResult, error) {
+		if !r.Force {
+			if err := check(ctx, r.Pool); err != nil {
+				return move.DrainResult{}, err
+			}
+		}
 		return volumes.Mover().Drain(ctx, r, d, report)
 	})
 	UndoDrain.Handle(commands, func(ctx context.Context, r move.DrainRequest, report func(string)) (move.DrainResult, error) {

@@ -1,6 +1,8 @@
 package assemble
 
 import (
+	"context"
+	"errors"
 	"path/filepath"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
+	"github.com/tarn-csi/tarn/pkg/datapath/export"
 	"github.com/tarn-csi/tarn/pkg/datapath/export/nfsd"
 	"github.com/tarn-csi/tarn/pkg/linux/blockdev"
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
@@ -68,9 +71,9 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 	if err != nil {
 		return nil, err
 	}
-	var closeParent func(string) error
+	var closeParent func(context.Context, string) error
 	if c.CloseParents {
-		closeParent = zfs.CloseDirectory
+		closeParent = parentCloser(exporters[volume.NFS])
 	}
 	volumes, err := controller.New(controller.Config{
 		Driver:            c.DriverName,
@@ -96,6 +99,7 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 		ReconcileInterval: c.ReconcileInterval,
 
 		DefaultProtocol:        volume.OptionalLast(c.Protocols)[0],
+		KeepDeleted:            c.DefaultKeepDeleted,
 		DeleteForeignSnapshots: c.DeleteForeignSnapshots,
 		CloseParent:            closeParent,
 		LockDir:                c.RunDir,
@@ -105,4 +109,15 @@ func newVolumes(c config.Config, instance pool.Instance, master chap.Key, runner
 		return volumes, err
 	}
 	return volumes, volumes.Publisher().RequireMasterKey()
+}
+
+// parentCloser returns a function that closes a parent's directory as far as the NFS server allows. nfs can be nil.
+func parentCloser(nfs export.Exporter) func(context.Context, string) error {
+	return func(ctx context.Context, dir string) (err error) {
+		admitsAnonymous := false
+		if server, hasServer := nfs.(*nfsd.Exporter); hasServer {
+			admitsAnonymous, err = server.SquashesRootAt(ctx, dir)
+		}
+		return errors.Join(err, zfs.CloseDirectory(dir, admitsAnonymous))
+	}
 }

@@ -2,11 +2,10 @@ package check
 
 import (
 	"errors"
-	"fmt"
 	"strings"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
-	"github.com/tarn-csi/tarn/pkg/config"
 )
 
 // ConfigurationLine names the finding of Configuration.
@@ -27,12 +26,15 @@ func Configuration(keys []string, err error) Finding {
 	return ok(ConfigurationLine, "the running daemon has the same")
 }
 
+// slowReboot is the time that a server with much memory and many drives can need to reboot.
+const slowReboot = 10 * time.Minute
+
 // iscsiOutage checks that iSCSI disks survive a reboot of the storage host.
 func (c *Checker) iscsiOutage() Finding {
 	const what = "iscsi outage"
 	outage, _ := c.cfg.NodeISCSIOutage()
-	if c.cfg.HasShortISCSIOutage() {
-		return warn(what, fmt.Sprintf("set `iscsiOutage: %.0fm` on this node and restart Tarn; it applies to volumes that are staged afterwards", config.AdvisedISCSIOutage.Minutes()),
+	if outage < slowReboot {
+		return warn(what, "remove `iscsiOutage` from this node's settings and restart Tarn; that applies to volumes that are staged afterwards",
 			"disks fail after %s without the storage host, and many servers need longer to reboot", outage)
 	}
 	return ok(what, "disks wait %s for the storage host", outage)

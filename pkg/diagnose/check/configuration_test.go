@@ -17,7 +17,7 @@ func TestConfiguration(t *testing.T) {
 
 func TestISCSIOutage(t *testing.T) {
 	c := newTestChecker(t, nil, nil)
-	want(t, c.iscsiOutage(), Warn, "after 2m0s", "`iscsiOutage: 30m`")
-	c.cfg.ISCSIOutage = 30 * time.Minute
-	want(t, c.iscsiOutage(), OK, "30m")
+	want(t, c.iscsiOutage(), OK, "1h")
+	c.cfg.ISCSIOutage = 2 * time.Minute
+	want(t, c.iscsiOutage(), Warn, "after 2m0s", "remove `iscsiOutage`")
 }

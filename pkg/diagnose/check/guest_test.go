@@ -69,8 +69,8 @@ func (d *doctor) finds(when string, worst map[string]Status) []Finding {
 			wantStatus = 1
 		}
 	}
-	// The defaults of Debian and of Tarn cause these warnings. Only newer systems use netlink.
-	worst["nfs groups"], worst["iscsi outage"], worst["pod isolation"] = Warn, Warn, Warn
+	// Debian's defaults cause this warning. Only newer systems use netlink.
+	worst["nfs groups"] = Warn
 	delete(got, "nfs upcalls")
 	if diff := cmp.Diff(worst, got); diff != "" {
 		d.Errorf("%s (-want +got)\n%s\n%+v", when, diff, list)

@@ -12,7 +12,7 @@ import (
 // traffic can bypass them, because the daemon reports that as a problem.
 func (c *Checker) isolation(_ context.Context, add func(...Finding)) {
 	if !c.cfg.Isolation.Enabled && c.cfg.Serves(volume.NFS) {
-		add(warn(status.IsolationSubject, "set `isolation: {enabled: true}` on this node and restart Tarn",
+		add(warn(status.IsolationSubject, "remove `enabled: false` from this node's setting isolation, and restart Tarn",
 			"disabled, so any pod can read and write this node's NFS volumes, unless your own firewall prevents it"))
 	} else if c.cfg.Isolation.Enabled || c.cfg.Serves(volume.NVMe) {
 		add(isolationFinding(isolate.HasRules(c.cfg.DriverName)))

@@ -24,20 +24,16 @@ func ofProblem(p status.Problem, isFailure bool) Finding {
 }
 
 // AddProblems adds the problems of the running daemon to the findings, or the error of reading them. It
-// keeps one line for each subject.
-//
-// Scripts rely on the exit status, so the daemon's problems are only warnings. The exception is a master key that
-// differs, for which earlier versions of `tarn check` already failed.
+// keeps one line for each subject. A critical problem is a failure.
 func AddProblems(list []Finding, problems []status.Problem, err error) []Finding {
 	if err != nil && !errors.Is(err, admin.ErrNotRunning) {
 		return append(list, warn("daemon", "restart Tarn if it was upgraded, or see its log", "cannot read its problems: %v", err))
 	}
 	probed := slices.Clone(list)
 	for _, p := range problems {
-		f := ofProblem(p, p.Reason == status.MasterKeyDiffers)
+		f := ofProblem(p, p.Severity == status.Critical)
 		i := slices.IndexFunc(list, func(line Finding) bool { return line.Name == f.Name })
 		switch {
-		case p.Reason == "": // from a host of version 0.3.0, whose texts only suit the status page
 		case i < 0:
 			list = append(list, f)
 		case list[i].Status == OK:

@@ -13,7 +13,7 @@ func TestProblemsJoinTheLinesOfTheirSubjects(t *testing.T) {
 	witness := status.Problem{Subject: "witness", Reason: "A", Message: "lost"}
 	list := AddProblems([]Finding{ok("pool", "online"), fail("server", "start it", "stopped"), ofProblem(witness, true)}, []status.Problem{
 		{Subject: "pool", Reason: "B", Message: "slow"}, {Subject: "server", Reason: "C", Message: "unused"}, witness,
-		{Subject: "driver", Reason: "D", Message: "one"}, {Subject: "driver", Reason: "D", Message: "two"}, {Summary: "old"},
+		{Subject: "driver", Reason: "D", Message: "one"}, {Subject: "driver", Reason: "D", Message: "two"},
 	}, nil)
 	const lines = "[{pool WARN slow  [B]} {server FAIL stopped; unused start it [C]} {witness FAIL lost  [A]} {driver WARN one; two  [D]}]"
 	if got := fmt.Sprint(list); got != lines {
@@ -31,4 +31,15 @@ func TestOnlyADaemonThatRunsMustAnswer(t *testing.T) {
 		t.Errorf("got %v", list)
 	}
 	want(t, named(t, AddProblems(nil, nil, context.DeadlineExceeded), "daemon"), Warn, "cannot read")
+}
+
+func TestACriticalProblemFailsTheCheck(t *testing.T) {
+	for severity, result := range map[status.Severity]Status{status.Critical: Fail, status.Warning: Warn} {
+		problem := status.Problem{Subject: "data", Reason: status.DataDamaged, Severity: severity}
+		for _, probed := range [][]Finding{nil, {ok("data", "fine")}, {warn("data", "wait", "slow")}} {
+			if got := Worst(AddProblems(probed, []status.Problem{problem}, nil)); got != result {
+				t.Errorf("%s beside %v gives %s, want %s", severity.Label(), probed, got, result)
+			}
+		}
+	}
 }

@@ -120,21 +120,27 @@ func hasWriter(v *record.Volume) bool {
 }
 
 func (f Finder) unguardedImport(ctx context.Context, p report.Pool) ([]status.Risk, error) {
+	r, exists, err := f.DoubleImport(ctx, layoutOf(p))
+	if exists {
+		r.Volumes = volumesOf(p, func(report.Volume) bool { return true })
+	}
+	return []status.Risk{r}, err
+}
+
+// DoubleImport describes the risk that two hosts import a pool at once, and reports whether the pool has it.
+func (f Finder) DoubleImport(ctx context.Context, p record.Layout) (_ status.Risk, exists bool, _ error) {
 	zpool := zfs.PoolOf(p.Parent)
 	r := status.Risk{
 		Subject: "multihost of " + zpool, Pool: p.Name, Summary: "multihost off",
 		Cause:  fmt.Sprintf("multihost is off, so two hosts can import %s at once, which destroys the data", zpool),
 		Advice: fmt.Sprintf("run `zgenhostid` on each host without /etc/hostid, and then `zpool set multihost=on %s`", zpool),
 	}
-	isShared, err := f.IsShared(layoutOf(p))
+	isShared, err := f.IsShared(p)
 	if err != nil || !isShared {
-		return []status.Risk{r}, err
+		return r, false, err
 	}
 	isGuarded, err := f.ZFS.HasMultihost(ctx, p.Parent)
-	if !isGuarded {
-		r.Volumes = volumesOf(p, func(report.Volume) bool { return true })
-	}
-	return []status.Risk{r}, err
+	return r, !isGuarded, err
 }
 
 func layoutOf(p report.Pool) record.Layout { return record.Layout{Name: p.Name, Parent: p.Parent} }

@@ -2,6 +2,7 @@ package zfs
 
 import (
 	"fmt"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -9,18 +10,25 @@ import (
 // anonymousGroup is the group of a squashed NFS client, unless its export names another; see exports(5).
 const anonymousGroup = 65534
 
-// CloseDirectory keeps the host's users out of a directory, and so out of the filesystems below it. It does
-// nothing if the mode gives other users no access.
-//
-// An NFSv4 client looks up each ancestor of an export as root, whatever that export squashes. Older versions of
-// nfs-utils squash root there (pseudo_root in v4root.c), so the anonymous group may still pass through.
-func CloseDirectory(dir string) error {
+// The modes of a directory that CloseDirectory has closed. Its group is anonymousGroup with both.
+const onlyRoot, alsoAnonymous = 0o700, 0o710
+
+// CloseDirectory keeps the host's users out of a directory, and so out of the filesystems below it. With admitsAnonymous,
+// the group of squashed NFS clients may pass. It does not change a directory that someone else has closed.
+func CloseDirectory(dir string, admitsAnonymous bool) error {
+	wanted := uint32(onlyRoot)
+	if admitsAnonymous {
+		wanted = alsoAnonymous
+	}
 	var st unix.Stat_t
 	err := unix.Stat(dir, &st)
-	if err == nil && st.Mode&unix.S_IRWXO != 0 {
+	mode := st.Mode &^ unix.S_IFMT
+	isOpen := mode&unix.S_IRWXO != 0
+	wasClosedHere := st.Gid == anonymousGroup && slices.Contains([]uint32{onlyRoot, alsoAnonymous}, mode)
+	if err == nil && (isOpen || wasClosedHere && mode != wanted) {
 		// The mode comes last, so that a retry completes an interrupted call.
 		if err = unix.Chown(dir, -1, anonymousGroup); err == nil {
-			err = unix.Chmod(dir, 0o710)
+			err = unix.Chmod(dir, wanted)
 		}
 	}
 	if err != nil {

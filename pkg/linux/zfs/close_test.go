@@ -10,7 +10,7 @@ import (
 
 func TestAClosedDirectoryKeepsItsGroupsAccess(t *testing.T) {
 	dir := t.TempDir()
-	if err := errors.Join(os.Chmod(dir, 0o750), zfs.CloseDirectory(dir)); err != nil {
+	if err := errors.Join(os.Chmod(dir, 0o750), zfs.CloseDirectory(dir, false)); err != nil {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o750 {

@@ -6,6 +6,7 @@
 package isolate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,6 +50,8 @@ type Config struct {
 	// Enabled closes the ports of all Servers, except to the sources in Allow.
 	Enabled bool
 	Allow   []netip.Prefix
+	// HasNetworkPolicy is true if the network plugin keeps the pods out too, so that a gap in the rules does not matter.
+	HasNetworkPolicy bool
 	// AlwaysClosed lists ports that neither Enabled nor Allow affects, for a protocol without authentication.
 	AlwaysClosed []uint16
 	// NodeAddresses and NodeNetworks identify the interfaces that lead to other nodes.
@@ -123,9 +126,9 @@ func remove(cfg Config) error {
 // State returns the result of the last Protect. It does not block.
 func (t *Table) State() State { return *t.state.Load() }
 
-// Protect adds servers for the life of the Table, and updates the kernel. It reports a failure in State
-// and in the log, because the node's volumes must keep working.
-func (t *Table) Protect(ctx context.Context, s Servers) {
+// Protect adds servers for the life of the Table, and updates the kernel. It reports a failure in State and in the log.
+// If pods can still connect although Config.Enabled is set, it also returns the cause and the remedy.
+func (t *Table) Protect(ctx context.Context, s Servers) (gap error) {
 	for _, host := range s.Hosts {
 		if isNewName := t.addHost(host); isNewName {
 			t.lookUp(ctx, host)
@@ -143,16 +146,37 @@ func (t *Table) Protect(ctx context.Context, s Servers) {
 	if err == nil {
 		err = t.sync(t.policy(links))
 	}
-	for _, name := range slices.Sorted(maps.Keys(t.names)) {
-		err = errors.Join(err, t.names[name])
+	state := State{Allowed: t.cfg.Allow}
+	if !t.cfg.HasNetworkPolicy {
+		state.Err, state.Bypass = err, findBypass(links, os.DirFS("/"))
+		gap = state.gap()
+		for _, name := range slices.Sorted(maps.Keys(t.names)) { // a volume's own server is always an address
+			state.Err = errors.Join(state.Err, t.names[name])
+		}
 	}
-	state := State{Err: err, Bypass: findBypass(links, os.DirFS("/")), Allowed: t.cfg.Allow}
 	if old := t.state.Swap(&state); state.Bypass != "" && state.Bypass != old.Bypass {
 		t.cfg.Log.WithField("plugin", state.Bypass).Error("the network plugin can bypass the isolation of pods")
 	}
-	if t.logged.IsNewError("rules", err) {
+	if err = cmp.Or(state.Err, err); t.logged.IsNewError("rules", err) {
 		t.cfg.Log.WithError(err).Error("cannot isolate pods")
 	}
+	if !t.cfg.Enabled {
+		return nil
+	}
+	return gap
+}
+
+// policyAdvice is the remedy for a gap that Tarn cannot close.
+const policyAdvice = "deny the storage ports in a policy of the network plugin, and then set isolation.networkPolicy: true for the nodes"
+
+func (s State) gap() error {
+	switch {
+	case s.Bypass != "":
+		return fmt.Errorf("%s can forward the traffic of pods past Tarn's rules: %s", s.Bypass, policyAdvice)
+	case s.Err != nil:
+		return fmt.Errorf("%w, or %s", s.Err, policyAdvice)
+	}
+	return nil
 }
 
 // Run adds the current servers, and restores rules that another program has changed, until ctx ends.
@@ -170,7 +194,7 @@ func (t *Table) Run(ctx context.Context, current func() Servers) {
 		}
 	})
 	for retry.Sleep(ctx, repairInterval) {
-		t.Protect(ctx, current())
+		_ = t.Protect(ctx, current()) // State and the log have the gap
 	}
 }
 

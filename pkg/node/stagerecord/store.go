@@ -177,7 +177,7 @@ func (rs Store) read(name string, r any) (found bool, err error) {
 }
 
 // invalidRecordError returns the internal error for an unusable record. Records are written
-// atomically, so only corruption or a downgrade of the driver can make a record unusable.
+// atomically, so only corruption can make a record unusable.
 // Callers must fail rather than skip the record, or they could disconnect a volume that is
 // in use.
 func invalidRecordError(name string, err error) error {

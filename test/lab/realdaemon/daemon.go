@@ -43,6 +43,8 @@ type Daemon struct {
 	CommandBinary string
 	// ReadyTimeout limits how long Start waits. Zero means readyTimeout.
 	ReadyTimeout time.Duration
+	// HasTrash keeps the default of the trash. Most tests check what a deletion destroys, and so turn it off.
+	HasTrash bool
 	// Env holds additional environment variables.
 	Env []string
 
@@ -75,7 +77,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 		binary = filepath.Join(root, "bin", "tarn")
 	}
 	d.cmd = exec.Command(binary, append([]string{"serve", "--log-level", "debug"}, d.flags()...)...)
-	d.cmd.Env = append(os.Environ(), d.Env...)
+	d.cmd.Env = append(d.environment(), d.Env...)
 	logged := len(d.Log())
 	d.cmd.Stdout, d.cmd.Stderr = &d.log, &d.log
 	if err := d.cmd.Start(); err != nil {
@@ -87,6 +89,14 @@ func (d *Daemon) Start(ctx context.Context) error {
 		return err
 	}
 	return d.waitReady(ctx, logged)
+}
+
+// environment uses a variable instead of a flag, because version 0.6.0 ignores it.
+func (d *Daemon) environment() []string {
+	if d.HasTrash {
+		return os.Environ()
+	}
+	return append(os.Environ(), "TARN_DEFAULT_KEEP_DELETED=0")
 }
 
 // flags returns the flags shared by the daemon and the other tarn commands.
@@ -107,7 +117,7 @@ func (d *Daemon) Command(ctx context.Context, args ...string) (string, error) {
 	}
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, cmp.Or(d.CommandBinary, filepath.Join(root, "bin", "tarn")), append(args, d.flags()...)...)
-	cmd.Stderr = &stderr
+	cmd.Env, cmd.Stderr = d.environment(), &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		err = fmt.Errorf("tarn %s: %w: %s", args[0], err, bytes.TrimSpace(stderr.Bytes()))

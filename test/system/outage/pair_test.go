@@ -74,8 +74,7 @@ func (p *pair) serveNode() {
 	key := p.Storage.Sh("bin/tarn key node-1")
 	p.Node.Sh("mkdir -p /var/lib/tarn; blkid /dev/vdb >/dev/null || mkfs.ext4 -q /dev/vdb; mount /dev/vdb /var/lib/tarn")
 	p.Node.Sh("hack/vm/services start iscsi; modprobe nfs; umask 077; echo " + key + " >/var/lib/tarn/node.key; ping -c 1 -W 10 " + lab.StorageAddress)
-	p.Node.Start("bin/tarn", "serve", "--mode", "node", "--node-name", "node-1", "--address", lab.StorageAddress, "--log-level", "debug",
-		"--iscsi-outage", lab.Outage.String()) // longer than a boot on a loaded machine
+	p.Node.Start("bin/tarn", "serve", "--mode", "node", "--node-name", "node-1", "--address", lab.StorageAddress, "--log-level", "debug")
 	if id := lab.Field(t, p.Node.Call("csi.v0.Node/NodeGetId", "{}"), "node_id"); id != p.NodeID {
 		t.Fatalf("the node says it is %s, want %s", id, p.NodeID)
 	}

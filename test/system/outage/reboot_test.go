@@ -3,8 +3,6 @@
 package outage
 
 import (
-	"fmt"
-
 	"github.com/tarn-csi/tarn/test/lab"
 )
 
@@ -17,8 +15,8 @@ func (p *pair) reboot() {
 		p.work(v)
 	}
 	p.progress(volumes...)
-	if held := p.Node.Sh("cat /sys/class/iscsi_session/session*/recovery_tmo"); held != fmt.Sprint(lab.Outage.Seconds()) {
-		p.T.Errorf("the node's disk waits for %s s, want %s", held, lab.Outage)
+	if held := p.Node.Sh("cat /sys/class/iscsi_session/session*/recovery_tmo"); held != "3600" {
+		p.T.Errorf("the node's disk waits for %s s, want an hour", held)
 	}
 	before := p.exportsOf(volumes...)
 

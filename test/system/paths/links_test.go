@@ -59,7 +59,6 @@ func serveOnBothLinks(g *lab.Guest) {
 }
 
 func (l *links) setUp() {
-	const flags = linkedNode + " --iscsi-outage 10m"
 	l.Node.Flags = append(l.Node.Flags, "--share", l.Node.Cached("fio"))
 	for _, g := range l.Guests() {
 		g.Flags = append(g.Flags, "--coarse-time")
@@ -70,10 +69,10 @@ func (l *links) setUp() {
 	l.PrepareNode()
 	addSecondLink(l.Node, lab.NodeAddress)
 	l.Node.Sh("hack/vm/services start multipath")
-	l.StartNode(lab.DirectNode + flags)
+	l.StartNode(lab.DirectNode + linkedNode)
 	lab.WaitReady(l.T, l.Storage, "")
 	l.Volumes = l.provideEach("left", "direct", "ext4")
-	l.RestartNode(lab.FollowingNode + flags)
+	l.RestartNode(lab.FollowingNode + linkedNode)
 	l.Volumes = slices.Concat(l.Volumes, l.provideEach("tank", "xfs", "xfs"), l.provideEach("tank", "block", "block"))
 	l.StartWriters(l.Volumes)
 	l.awaitPaths(2 * len(l.Volumes))

@@ -32,7 +32,7 @@ func TestRebootWithNVMe(t *testing.T) {
 		c.Storage.Sh("zpool set multihost=off tank")
 		serve()
 		c.PrepareNode()
-		c.StartNode(lab.DirectNode + " --protocols nvme --iscsi-outage " + lab.Outage.String())
+		c.StartNode(lab.DirectNode + " --protocols nvme")
 		for i := range volumes {
 			kind := []string{"ext4", "block"}[i%2]
 			c.Volumes = append(c.Volumes, c.Provide(c.Storage, "tank", fmt.Sprint(kind, "-", i), kind, "nvme"))

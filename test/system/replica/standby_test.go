@@ -91,7 +91,7 @@ func (c *repairs) upgrade() {
 		c.Remove(late)
 		c.First.Sh(changeAndSync)
 	})
-	c.Second.Sh("! zfs list | grep -E 'early|late' >&2")
+	c.Second.Sh("! zfs list | grep -E 'csi/(early|late)' >&2")
 	c.OnEach(hasNoProblem, c.First, c.Second)
 }
 

@@ -251,7 +251,7 @@ groups:
       - alert: TarnPodsNotIsolated
         expr: tarn_problems{reason=~"IsolationFailed|IsolationBypassed"} > 0
         for: 5m
-        labels: {severity: warning}
+        labels: {severity: critical}
         annotations:
           summary: Pods may be able to reach all NFS volumes of node {{ $labels.instance }} ({{ $labels.reason }})
           description: Run `tarn check` on that node for the cause and the remedy.
@@ -427,8 +427,8 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: Keys on {{ or $labels.storage_host $labels.instance }} have changed since they were saved
-          description: A recovery would lack the new keys. `tarn check` names them. Repeat `tarn keys save` or `tarn keys export`.
+          summary: Keys on {{ or $labels.storage_host $labels.instance }} are not saved
+          description: A recovery would lack these keys. `tarn check` names them. Run `tarn keys save` or `tarn keys export`.
       - alert: TarnCHAPKeysUnusable
         expr: tarn_problems{reason=~"MasterKeyMissing|MasterKeyRefused|MasterKeyDiffers|KeyServiceUnavailable"} > 0
         for: 5m

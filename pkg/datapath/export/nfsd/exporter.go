@@ -71,6 +71,8 @@ type Exporter struct {
 	// cachesCurrent is true if the kernel's caches are known to match mountd's table. It is false
 	// at startup and after a failure, which makes the next batch flush the caches.
 	cachesCurrent atomic.Bool
+	// squashesPseudoRoot is nil until the version of mountd is known.
+	squashesPseudoRoot atomic.Pointer[bool]
 
 	mu sync.Mutex
 	// jobs is the queue for the next batch. working is true while runJobs runs.

@@ -1,14 +1,17 @@
-// Package cloning detects an OpenZFS whose block cloning can return wrong data.
+// Package cloning detects an OpenZFS whose block cloning can return wrong data, and turns that off for the host.
 //
-// Tarn cannot turn the cloning off for its own volumes. cp(1) on a node sends CLONE or COPY of NFS 4.2, and the server
+// Tarn cannot turn the cloning off only for its own volumes. cp(1) on a node sends CLONE or COPY of NFS 4.2, and the server
 // passes both to the filesystem whatever the export's options (nfsd4_clone_file_range and nfsd_copy_file_range in
 // fs/nfsd/vfs.c). A local pod needs no server. ZFS then checks only a parameter of its module and a feature of the pool,
 // which cannot be disabled (zpl_clone_file_range_impl in zpl_file_range.c).
 package cloning
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -21,6 +24,8 @@ const Feature = "feature@block_cloning"
 
 // Disabled is the value of Feature in a pool that cannot clone blocks.
 const Disabled = "disabled"
+
+const parameter = "sys/module/zfs/parameters/zfs_bclone_enabled"
 
 // Risk describes the fault. It is zero on a safe host.
 type Risk struct {
@@ -40,7 +45,7 @@ func Assess(root fs.FS) Risk {
 		return Risk{}
 	}
 	// Version 2.2.0 lacks the parameter, and always clones.
-	enabled, err := fs.ReadFile(root, "sys/module/zfs/parameters/zfs_bclone_enabled")
+	enabled, err := fs.ReadFile(root, parameter)
 	if strings.TrimSpace(string(enabled)) == "0" {
 		return Risk{}
 	}
@@ -49,9 +54,26 @@ func Assess(root fs.FS) Risk {
 		Advice:  "install OpenZFS 2.3.9, 2.4.4 or later",
 	}
 	if err == nil {
-		r.Advice += ", or write 0 to /sys/module/zfs/parameters/zfs_bclone_enabled and add `options zfs zfs_bclone_enabled=0` to /etc/modprobe.d/zfs.conf"
+		r.Advice += ", or run Tarn without the setting allowUnsafeCloning, so that it sets zfs_bclone_enabled=0"
 	}
 	return r
+}
+
+// TurnOff ends the Risk of the host below a root directory until its ZFS module is loaded again, and reports whether it
+// has changed anything. Existing clones keep their data.
+func TurnOff(root string) (hasChanged bool, _ error) {
+	if !Assess(os.DirFS(root)).Exists() {
+		return false, nil
+	}
+	f, err := os.OpenFile(filepath.Join(root, parameter), os.O_WRONLY, 0)
+	if errors.Is(err, fs.ErrNotExist) { // the Risk remains
+		return false, nil
+	}
+	if err == nil {
+		_, err = f.WriteString("0")
+		err = errors.Join(err, f.Close())
+	}
+	return err == nil, err
 }
 
 // misreadsClones reports whether a version returns zeros for blocks that were cloned after a truncation
