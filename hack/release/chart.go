@@ -29,6 +29,9 @@ func (r *release) chartFiles() (files, error) {
 	metadata := chartVersions.ReplaceAll(chart["tarn/Chart.yaml"], []byte("${1}: "+r.version))
 	chart["tarn/Chart.yaml"] = bytes.ReplaceAll(metadata, []byte(homepage), []byte(r.source))
 	chart["tarn/values.yaml"] = bytes.ReplaceAll(chart["tarn/values.yaml"], []byte(defaultImage), []byte(r.image))
+	if r.isPublished { // the chart would not pull an image with the default name
+		chart["tarn/values.yaml"] = bytes.Replace(chart["tarn/values.yaml"], []byte(`pullPolicy: ""`), []byte("pullPolicy: IfNotPresent"), 1)
+	}
 	return chart, nil
 }
 

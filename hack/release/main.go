@@ -32,15 +32,16 @@ func (f files) names() []string { return slices.Sorted(maps.Keys(f)) }
 
 // release holds the inputs and the results of one build.
 type release struct {
-	version   string // a semantic version without "v"
-	commit    string
-	time      time.Time // the commit's time, which all timestamps use
-	image     string    // the name of the image, without a tag
-	source    string    // the URL of the repository
-	arches    []string
-	libraries []library
-	work      string // a temporary directory
-	out       files
+	version     string // a semantic version without "v"
+	commit      string
+	time        time.Time // the commit's time, which all timestamps use
+	image       string    // the name of the image, without a tag
+	isPublished bool      // a registry has the image under that name
+	source      string    // the URL of the repository
+	arches      []string
+	libraries   []library
+	work        string // a temporary directory
+	out         files
 }
 
 func newRelease(arches ...string) *release {

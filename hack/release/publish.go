@@ -26,7 +26,7 @@ func (r *release) publish(version string, only []string, dir string) error {
 	if r.source, err = api.homepage(); err != nil {
 		return err
 	}
-	r.image = registry.image()
+	r.image, r.isPublished = registry.image(), true
 	notes := fmt.Sprintf("Read the [changelog](%[1]s/CHANGELOG.md), and then [install](%[1]s/docs/install.md) or [upgrade](%[1]s/docs/upgrade.md).\n\n"+
 		"- Image: `%[2]s:%[4]s`\n- Chart: `oci://%[3]s --version %[4]s`\n", r.source+"/blob/v"+r.version, r.image, registry.chart(), r.version)
 	draft, err := api.draft("v"+r.version, notes)

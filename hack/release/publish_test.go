@@ -156,14 +156,17 @@ func checkChartAndImage(t *testing.T, prefix, downloads string) {
 	}
 	var chart struct {
 		AppVersion string `yaml:"appVersion"`
-		Image      struct{ Repository, Tag string }
+		Image      struct {
+			Repository, Tag string
+			PullPolicy      string `yaml:"pullPolicy"`
+		}
 	}
 	for _, name := range []string{"Chart.yaml", "values.yaml"} {
 		if err := yaml.Unmarshal([]byte(mustRead(t, dir+"/tarn/"+name)), &chart); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if chart.Image.Repository != prefix+"/tarn" || chart.Image.Tag != "" {
+	if chart.Image.Repository != prefix+"/tarn" || chart.Image.Tag != "" || chart.Image.PullPolicy != "IfNotPresent" {
 		t.Fatalf("the chart names the image %+v", chart.Image)
 	}
 	_, dir = pull(t, chart.Image.Repository+":"+chart.AppVersion)

@@ -189,8 +189,11 @@ func (c *cluster) deleteAll(ctx context.Context) (string, error) {
 // kept lists the empty datasets that are expected to remain. See docs/development/data-format.md.
 var kept = []string{"tank", "tank/csi", "tank/csi/.tombstones", "tank/csi/.incoming"}
 
-// isEmpty checks that the pool and the host have no leftovers of any volume.
+// isEmpty empties the trash, and checks that the pool and the host have no leftovers of any volume.
 func (c *cluster) isEmpty(ctx context.Context) (string, error) {
+	if _, err := c.inController(ctx, "trash", "empty", "--yes"); err != nil {
+		return "", err
+	}
 	datasets, err := c.onNode(ctx, "zfs", "list", "-H", "-r", "-t", "all", "-o", "name", "tank")
 	if err != nil {
 		return "", err

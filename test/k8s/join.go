@@ -45,7 +45,7 @@ func (c *cluster) leavesFirstHost(ctx context.Context) error {
 		act{"the pods continue", c.keepWriting},
 		c.joinStep("a pod reads the file of another claim"),
 		c.joinStep("the node loses its identity"),
-		c.joinStep("select the defaults"),
+		c.joinStep("isolate the pods"),
 		c.joinStep("that pod cannot connect"),
 		c.joinStep("the node has a new identity"),
 		c.joinStep("a new pod writes"),

@@ -2,7 +2,7 @@
 # shellcheck shell=bash source=test/k8s/router.sh
 . "${BASH_SOURCE[0]%/*}/router.sh"
 
-# The pods start without the firewall rules, as in most released installations.
+# The pods start without the firewall rules. The setting keeps that so during the upgrade, until isolate-the-pods.
 install-the-released-version() {
   ssh storage-2 bash -e >&2 <<'SCRIPT' &
 zpool destroy tank
@@ -13,7 +13,7 @@ SCRIPT
   ssh storage-1 nft delete table inet tarn
   ssh storage-1 ctr -n k8s.io images import - <tarn-0.6.0.oci.tar >&2
   helm install tarn ./tarn-0.6.0.tgz --namespace tarn --create-namespace --wait --timeout 15m \
-    --set controller.nodeName=storage-1,nodeNetworks=192.0.2.0/24,snapshots=false \
+    --set controller.nodeName=storage-1,nodeNetworks=192.0.2.0/24,snapshots=false,nodeConfig.isolation.enabled=false \
     --set 'pools[0].name=tank,pools[0].parent=tank/csi,pools[0].addresses=192.0.2.10' >&2
   rm tarn-0.6.0.*
   wait $!
@@ -60,9 +60,8 @@ the-node-has-a-new-identity() {
   kubectl -n tarn exec daemonset/tarn-node -- /tarn directory >&2
 }
 
-select-the-defaults() {
-  kubectl delete storageclass --selector app.kubernetes.io/name=tarn >&2
-  upgrade --set defaults=0.4
+isolate-the-pods() {
+  upgrade --set nodeConfig.isolation.enabled=true
   kubectl -n tarn rollout status daemonset/tarn-node --timeout=10m >&2
 }
 

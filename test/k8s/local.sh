@@ -200,5 +200,7 @@ the-kubelet-thaws-and-cleans-up() {
 
 the-claims-are-deleted() {
   kubectl delete statefulsets,pvc --all --timeout=10m >&2
+  eventually prints '^$' kubectl get pv -o name
+  in-controller trash empty --yes >&2
   eventually prints '^tank/csi([[:space:]]tank/csi/[.][a-z]+)*$' ssh storage-1 zfs list -H -r -o name tank/csi
 }

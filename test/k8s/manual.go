@@ -100,9 +100,6 @@ func (c *cluster) sectionOf(path, title string, edits ...string) act {
 		if script == "" {
 			return "", fmt.Errorf("the section %q is missing, or has no commands", title)
 		}
-		if path == manual { // its scenarios require that a deleted claim leaves no dataset, so their classes have no trash
-			script = strings.ReplaceAll(script, "defaults=0.6", "nodeConfig.iscsiOutage=30m")
-		}
 		if !c.localAccess { // most pods run on the storage host, and must still test the network protocols
 			script = strings.ReplaceAll(script, " --set localAccess=true", "")
 		}

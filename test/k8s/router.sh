@@ -245,7 +245,7 @@ the-chart-is-uninstalled() {
 
 # Only now does the host get a route to the API server.
 the-second-host-runs-its-own-sidecars() {
-  helm upgrade --install tarn ./tarn-*.tgz --namespace tarn --set controller.enabled=false,portalHints=192.0.2.11,nodeConfig.iscsiOutage=30m >&2
+  helm upgrade --install tarn ./tarn-*.tgz --namespace tarn --set controller.enabled=false,portalHints=192.0.2.11 >&2
   ssh storage-2 bash -e <<'SCRIPT'
 set -- /sys/class/net/en* # udev has renamed only the interface that was down
 ip link set "${1##*/}" up

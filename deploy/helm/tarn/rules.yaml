@@ -160,7 +160,7 @@ common:
       name:
         form: text
         match: '[A-Za-z_][\w.-]*'
-        never: '^(DRIVER_NAME|KEY_SECRETS|POD_(NAME|UID)|NODE_(NAME|KEY_FILE)|TARN_(CONFIG|MODE|DRIVER_NAME|HOST_ROOT|ENDPOINT|KMS(_KEY_FILE)?|CA_SECRET|HTTP_ADDRESS|ROUTER_PORT|(NODE|HOST)_NAME|(MASTER_KEY|NODE_KEY|KEY_SERVICE)_\w+|DIRECTORY_(ADDRESS|CERT_DIR)))$'
+        never: '^(DRIVER_NAME|KEY_SECRETS|SIDECAR_(ACCOUNT|TOKEN_DIR)|POD_(NAME|UID)|NODE_(NAME|KEY_FILE)|TARN_(CONFIG|MODE|DRIVER_NAME|HOST_ROOT|ENDPOINT|KMS(_KEY_FILE)?|CA_SECRET|HTTP_ADDRESS|ROUTER_PORT|(NODE|HOST)_NAME|(MASTER_KEY|NODE_KEY|KEY_SERVICE)_\w+|DIRECTORY_(ADDRESS|CERT_DIR)))$'
         want: the name of a variable that the chart does not set from its other values
       value: {form: verbatim, want: a single value}
       valueFrom: {form: map, others: *any}
@@ -184,6 +184,7 @@ config: &config
       form: map
       keys:
         enabled: *bool
+        networkPolicy: *bool
         allow: {form: list, split: true, item: {form: source, want: an address or a network such as 10.42.0.0/24}}
     nodeAddresses: *addresses
     nodeNetworks: *networks
@@ -247,6 +248,8 @@ config: &config
     events: *bool
     deleteForeignSnapshots: *bool
     closeParents: *bool
+    defaultKeepDeleted: {form: duration, min: 0, leastNonzero: 3600, max: 315360000, want: '0, or a duration with a unit from 1h to 3650d, such as 7d'}
+    allowUnsafeCloning: *bool
     importFrom: {form: list, split: true, item: {form: text, match: '[A-Za-z][A-Za-z0-9_.:-]*(/[A-Za-z0-9_.:][A-Za-z0-9_.:-]*)*/*', want: 'the name of a dataset, such as tank/k8s'}}
     operationTimeout: {form: duration, min: 1, max: 3600, want: a duration from 1s to 1h}
     reconcileInterval: {form: duration, min: 1, max: 86400, want: a duration from 1s to 24h}
@@ -264,7 +267,7 @@ parameters: &parameters
   protocol: *protocol
   fsType: {form: word, words: [ext4, ext3, xfs, nfs, nfs4], want: 'ext4, ext3, xfs or nfs'}
   thin: *bool
-  keepDeleted: {form: duration, zero: '(?i)^(false|no|off|f|n)$', unclear: '^[\d.]*[1-9][\d.]*$|M$', min: 0, max: 315360000, want: '0, or a duration with a unit such as 30m, 12h or 7d, of at most 3650d'}
+  keepDeleted: {mutable: true, form: duration, zero: '(?i)^(false|no|off|f|n)$', unclear: '^[\d.]*[1-9][\d.]*$|M$', min: 0, max: 315360000, want: '0, or a duration with a unit such as 30m, 12h or 7d, of at most 3650d'}
   snapshots: &schedule
     form: text
     mutable: true
@@ -328,7 +331,7 @@ values:
     retiredPools: *poolNames
     nodeNetworks: *networks
     portalHints: *addresses
-    defaults: {form: word, optional: true, words: ["0.4", "0.6"], want: 'a version that has recommended settings: "0.6", or the older "0.4"'}
+    defaults: {form: word, optional: true, words: ["0.4", "0.6"], want: 'empty, unless the installation has been made with "0.6" or "0.4"'}
     localAccess: *bool
     localOnly: *bool
     hosts: *hosts
@@ -371,7 +374,8 @@ values:
     controller:
       form: map
       others: *any
-      keys: {enabled: *bool, nodeName: *optionalName, legacyStorageHostLabel: *bool, nodeSelector: *selector, priorityClassName: *optionalName,
+      keys: {enabled: *bool, nodeName: *optionalName, nodeSelector: *selector, priorityClassName: *optionalName,
+        legacyStorageHostLabel: {form: bool, never: 'true', want: 'removed, because any node could obtain the master key: set controller.nodeName instead'},
         podLabels: *selector, podAnnotations: *annotations, extraEnv: *env, podDisruptionBudget: {form: map, keys: {enabled: *bool}}}
     router:
       form: map
@@ -442,40 +446,18 @@ values:
     snapshotClasses: {form: list, item: {form: map, keys: {name: *name, default: *bool, labels: *selector, annotations: *annotations, deletionPolicy: *policy}}}
     attributesClasses: {form: list, item: {form: map, keys: {name: *name, parameters: {form: parameters, onlyMutable: true, keys: *parameters}}}}
 
-# The settings that the value `defaults` selects. A released entry never changes.
-#
-#   omitsUnused    runs one router on a single node, and no csi-snapshotter without its CRDs
-#   checksNetwork  refuses a host outside nodeNetworks, where the earlier settings only warn
-#   requests       fills the empty requests of each container
-defaults:
-  "":
-    requests: &firstRequests
-      controller: {resources: {cpu: 50m, memory: 64Mi}, sidecarResources: {cpu: 10m, memory: 32Mi}}
-      router: {resources: {cpu: 50m, memory: 64Mi}, sidecarResources: {cpu: 10m, memory: 32Mi}}
-      node: {resources: {cpu: 20m, memory: 48Mi}, sidecarResources: {cpu: 5m, memory: 16Mi}}
-  "0.4": &of04
-    nodeConfig: {isolation: {enabled: true}, iscsiOutage: 30m}
-    classes: &shipped [tarn-nfs, tarn-ext4, tarn-xfs, tarn-nfs-copy, tarn-ext4-copy, tarn-nvme, tarn-nfs-encrypted, tarn-ext4-encrypted]
-    parameters: {keepDeleted: 7d}
-    requests: *firstRequests
-  "0.6":
-    <<: *of04
-    omitsUnused: true
-    checksNetwork: true
-    needsInstallation: true
-    closesParents: true
-    separatesSidecars: true
-    # These follow from the footprint in docs/performance.md. The sidecars of a pod share one value, so it covers their average.
-    requests:
-      controller: {resources: {cpu: 35m, memory: 64Mi}, sidecarResources: {cpu: 3m, memory: 48Mi}}
-      router: {resources: {cpu: 10m, memory: 56Mi}, sidecarResources: {cpu: 3m, memory: 48Mi}}
-      node: {resources: {cpu: 20m, memory: 56Mi}, sidecarResources: {cpu: 1m, memory: 16Mi}}
+# The requests that are empty in values.yaml. They follow from the footprint in docs/performance.md. The sidecars of a pod share
+# one value, so it covers their average.
+requests:
+  controller: {resources: {cpu: 35m, memory: 64Mi}, sidecarResources: {cpu: 3m, memory: 48Mi}}
+  router: {resources: {cpu: 10m, memory: 56Mi}, sidecarResources: {cpu: 3m, memory: 48Mi}}
+  node: {resources: {cpu: 20m, memory: 56Mi}, sidecarResources: {cpu: 1m, memory: 16Mi}}
 
-# The classes that the value `localAccess` changes.
-shippedClasses: *shipped
+# The classes that the values `localAccess` and `defaults` change.
+shippedClasses: [tarn-nfs, tarn-ext4, tarn-xfs, tarn-nfs-copy, tarn-ext4-copy, tarn-nvme, tarn-nfs-encrypted, tarn-ext4-encrypted]
 
 # The values that `hosts` replaces.
-superseded: [pools, controller.nodeName, controller.legacyStorageHostLabel, directory.servers, router.pools,
+superseded: [pools, controller.nodeName, directory.servers, router.pools,
   controllerConfig.pools, controllerConfig.router, controllerConfig.replication.hosts, controllerConfig.replication.standby,
   controllerConfig.directory.address, controllerConfig.directory.servers, controllerConfig.directory.pools,
   nodeConfig.pools, nodeConfig.directory.servers, nodeConfig.directory.pools]
@@ -489,4 +471,5 @@ ignored:
   use chap.masterKeySecret: [controllerConfig.masterKeySecret]
   move it to nodeConfig: [controllerConfig.isolation, controllerConfig.iscsiOutage, controllerConfig.maxVolumesPerNode,
     controllerConfig.nodeAddresses, routerConfig.isolation, routerConfig.iscsiOutage]
-  move it to controllerConfig: [nodeConfig.nvmeAuthentication, nodeConfig.replication, nodeConfig.backup, nodeConfig.kms, routerConfig.backup, routerConfig.kms]
+  move it to controllerConfig: [nodeConfig.nvmeAuthentication, nodeConfig.replication, nodeConfig.backup, nodeConfig.kms, routerConfig.backup, routerConfig.kms,
+    nodeConfig.defaultKeepDeleted, routerConfig.defaultKeepDeleted]

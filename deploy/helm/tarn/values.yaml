@@ -5,11 +5,7 @@
 # false renders nothing. A parent chart can use this value as the condition of its dependency.
 enabled: true
 
-# Selects the recommended settings of a version. Your own values take precedence. Empty selects none. Use "0.6".
-# "0.4" sets nodeConfig.isolation.enabled, nodeConfig.iscsiOutage=30m, and keepDeleted=7d in the classes with the shipped names.
-# Kubernetes cannot change a class, so delete these classes before you first set this value in an existing installation.
-# "0.6" includes "0.4". It also chooses router.replicas, snapshots and the empty requests, and refuses a host outside nodeNetworks
-# and a backup target without `installation`.
+# Only for an installation that already has it (docs/upgrade.md).
 defaults: ""
 
 # The enabled protocols. Before you add nvme, read docs/nvme.md.
@@ -46,7 +42,7 @@ sharedCertificates: true
 pools: []
 # The names of pools that are gone permanently. Their PersistentVolumes can be deleted only if the pool is listed here.
 retiredPools: []
-# The networks that node addresses must belong to.
+# The networks that node addresses must belong to. Required, except with localOnly.
 nodeNetworks: []
 # Addresses of the storage host. A node finds its own address from the route to them. Empty: the pools' addresses,
 # and then the other hosts of router.pools that are in nodeNetworks.
@@ -74,7 +70,7 @@ image:
   repository: ghcr.io/tarn-csi/tarn
   # Empty: the chart's appVersion.
   tag: ""
-  # Always, IfNotPresent or Never. Empty: the default of Kubernetes.
+  # Always, IfNotPresent or Never. Empty: Never for the name of an image that you have built, and otherwise the default of Kubernetes.
   pullPolicy: ""
 imagePullSecrets: []
 sidecars:
@@ -100,8 +96,6 @@ controller:
     node-restriction.kubernetes.io/tarn-storage-host: "true"
   # The name of the storage host's Node. It replaces the label tarn-storage-host.
   nodeName: ""
-  # For upgrades only: select by tarn-csi.github.io/storage-host, which any node can set on itself. Helm prints a warning.
-  legacyStorageHostLabel: false
   tolerations:
   - operator: Exists
   # An affinity can only narrow the choice of nodeSelector and nodeName.
@@ -114,7 +108,7 @@ controller:
   # Blocks a drain of the storage host, whose reboot pauses I/O on every node. Disable it for automatic reboots. localOnly omits it.
   podDisruptionBudget: {enabled: true}
   priorityClassName: system-cluster-critical
-  # `defaults` chooses each empty request, here and below. The figures are under `requests` in rules.yaml.
+  # The chart chooses each empty request, here and below. The figures are under `requests` in rules.yaml.
   # There is no memory limit, because it would also apply to zfs, fsck and restic.
   resources:
     requests: {cpu: "", memory: ""}
@@ -135,7 +129,7 @@ router:
   # A Secret with ca.crt, tls.crt and tls.key of the router, from `tarn cert`. The controller also needs directory.hostSecret.
   # The nodes need directory.nodeSecret if a pool has several hosts.
   certSecret: tarn-directory-router
-  # Empty: 2. With defaults "0.6", 1 if only one node is named for the routers.
+  # Empty: 2, or 1 if only one node is named for the routers.
   replicas: ""
   # Set to true if the pod network cannot reach the storage hosts. A node can then run only one router.
   hostNetwork: false
@@ -255,9 +249,9 @@ kmsProvider:
 backup:
   # The repositories. `secret` names a Secret in the release's namespace, with RESTIC_PASSWORD, the server's credentials and
   # optionally ca.crt. A target can also have disks, bandwidthBytes, appendOnly, timeout and options (deploy/samples/two-pools.yaml).
-  # If clusters share a repository, give each its own `installation`, such as production.
+  # A new repository needs `installation`, a name for this cluster that no other cluster has.
   #   targets:
-  #   - {name: offsite, repository: "s3:https://s3.example.com/tarn-backups", secret: offsite}
+  #   - {name: offsite, repository: "s3:https://s3.example.com/tarn-backups", secret: offsite, installation: production}
   targets: []
   # An image with a static /usr/bin/restic and cp, such as docker.io/restic/restic:0.20.0. The controller does not start until
   # its node has this image. Empty: the storage host's own restic, which must be 0.17.1 or later.
@@ -266,7 +260,7 @@ backup:
 # Report problems as events on claims and on the pod of the controller or router.
 events: true
 
-# Run csi-snapshotter, for VolumeSnapshots. Empty: true. With defaults "0.6", true only if the cluster has the snapshot CRDs.
+# Run csi-snapshotter, for VolumeSnapshots. Empty: true, unless the cluster is known to lack the snapshot CRDs.
 # snapshotClasses are created only if it has them.
 snapshots: ""
 
@@ -292,7 +286,7 @@ csiDriver:
 
 # The name of the class for claims that name no class. Empty: only a class with `default: true`.
 defaultStorageClass: ""
-# Parameters for all storage classes, such as keepDeleted: 7d. A class gets those that apply to its protocol and encryption.
+# Parameters for all storage classes, such as snapshots: daily=7. A class gets those that apply to its protocol and encryption.
 # Kubernetes cannot change the parameters of a class, so delete the existing classes before you change this value.
 commonParameters: {}
 # The classes to create. Classes of a disabled protocol are skipped. Besides name and parameters, a class can have

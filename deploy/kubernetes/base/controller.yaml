@@ -45,6 +45,7 @@ spec:
       containers:
       - name: tarn
         image: tarn
+        imagePullPolicy: Never
         args:
         - serve
         - --log-format=json
@@ -92,7 +93,7 @@ spec:
           failureThreshold: 3
         # There is no memory limit, because it could kill zfs or fsck in the middle of an operation.
         resources:
-          requests: {cpu: 50m, memory: 64Mi}
+          requests: {cpu: 35m, memory: 64Mi}
         volumeMounts:
         - {name: host, mountPath: /host, mountPropagation: Bidirectional}
         - {name: config, mountPath: /etc/tarn/config, readOnly: true}
@@ -116,7 +117,7 @@ spec:
           capabilities: {drop: [ALL]}
           seccompProfile: {type: RuntimeDefault}
         resources: &sidecar
-          requests: {cpu: 10m, memory: 32Mi}
+          requests: {cpu: 3m, memory: 48Mi}
           limits: {memory: 256Mi}
         volumeMounts: &socket
         - {name: socket, mountPath: /csi}

@@ -42,6 +42,7 @@ spec:
       containers:
       - name: tarn
         image: tarn
+        imagePullPolicy: Never
         args:
         - serve
         - --log-format=json
@@ -83,7 +84,7 @@ spec:
           failureThreshold: 3
         # There is no memory limit, because it would also apply to fsck of a large disk.
         resources:
-          requests: {cpu: 20m, memory: 48Mi}
+          requests: {cpu: 20m, memory: 56Mi}
         volumeMounts:
         # Includes the kubelet's directory.
         - {name: host, mountPath: /host, mountPropagation: Bidirectional}
@@ -114,7 +115,7 @@ spec:
           timeoutSeconds: 5
           failureThreshold: 3
         resources: &sidecar
-          requests: {cpu: 5m, memory: 16Mi}
+          requests: {cpu: 1m, memory: 16Mi}
           limits: {memory: 64Mi}
         volumeMounts:
         - {name: socket, mountPath: /csi}

@@ -9,7 +9,7 @@ components:
 # Remove this line if the cluster has the snapshot CRDs.
 - ../components/without-snapshots
 
-# The image that you imported or pushed.
+# The image that you have imported. If you have pushed it instead, set newName, and add the component ../components/registry.
 images:
 - {name: ghcr.io/tarn-csi/tarn, newName: ghcr.io/tarn-csi/tarn, newTag: dev}
 
@@ -27,7 +27,6 @@ configMapGenerator:
         parent: tank/csi
         addresses: [192.0.2.10]
     nodeNetworks: [192.0.2.0/24]
-    iscsiOutage: 30m
 
 # The rest needs no change. The nodes read the same configuration as the controller.
 replacements:

@@ -114,21 +114,29 @@ func TestChartAndProgramReadHostsAlike(t *testing.T) {
 	}
 }
 
-func TestDefaultsYieldToExplicitValues(t *testing.T) {
-	const defaults = "defaults: '0.4'\n"
+// A class cannot change, so an installation with the value `defaults` keeps its parameter.
+func TestEachInstallationIsSafeUnlessItOptsOut(t *testing.T) {
+	const optOut = "nodeConfig: {isolation: {enabled: false}, iscsiOutage: 1m}\ncontrollerConfig: {closeParents: false, defaultKeepDeleted: 0}\n"
 	for _, c := range []struct {
 		values, trash string
-		recommended   bool
+		isSafe        bool
 	}{
-		{"", "", false},
+		{"", "", true},
+		{listed(innerHost), "", true},
 		{"defaults: 0.6", "7d", true},
 		{"defaults: 0.4\nkmsProvider: {enabled: true}", "7d", true},
-		{defaults + "nodeConfig: {isolation: {allow: 10.0.0.1}}\n" + storageClass(""), "", true},
-		{defaults + "nodeConfig: {isolation: {enabled: false}, iscsiOutage: 1m}\ncommonParameters: {keepDeleted: 0s}", "0s", false},
+		{"defaults: 0.6\nnodeConfig: {isolation: {allow: 10.0.0.1}}\n" + storageClass(""), "", true},
+		{optOut + "defaults: 0.6\ncommonParameters: {keepDeleted: 0s}", "0s", false},
 	} {
 		objects := validChart(t, c.values)
-		if node := load(t, podOfKind(t, objects, "DaemonSet")); node.Isolation.Enabled != c.recommended || (node.ISCSIOutage == 30*time.Minute) != c.recommended {
-			t.Errorf("%s: the node has %+v and %s", c.values, node.Isolation, node.ISCSIOutage)
+		node, host := load(t, podOfKind(t, objects, "DaemonSet")), load(t, podOfKind(t, objects, "StatefulSet"))
+		for setting, isSafe := range map[string]bool{
+			"isolation": node.Isolation.Enabled, "iscsiOutage": node.ISCSIOutage == time.Hour,
+			"closeParents": host.CloseParents, "defaultKeepDeleted": host.DefaultKeepDeleted == 7*24*time.Hour,
+		} {
+			if isSafe != c.isSafe {
+				t.Errorf("%s: %s is safe: %t", c.values, setting, isSafe)
+			}
 		}
 		for _, o := range objects {
 			if o.Text("kind") == "StorageClass" && o.Text("parameters", "keepDeleted") != c.trash {

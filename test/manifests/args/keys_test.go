@@ -33,7 +33,7 @@ func TestNodesFindTheKeyServiceOfTheirController(t *testing.T) {
 
 func TestOneFileConfiguresAllPodsAndKeepsTheMasterKey(t *testing.T) {
 	for _, p := range pods(t, oneFile) {
-		if c := load(t, p); len(c.Pools) != 1 || c.Mode == config.All || c.ISCSIOutage != 30*time.Minute {
+		if c := load(t, p); len(c.Pools) != 1 || c.Mode == config.All || c.ISCSIOutage != time.Hour {
 			t.Errorf("the %s has %+v", p.kind, c)
 		}
 	}

@@ -46,6 +46,7 @@ func TestChartRefusesAMisplacedKMSProvider(t *testing.T) {
 func TestPodsHaveTheNamesOfTheSecretsToRestore(t *testing.T) {
 	values, err := render.ParseValues(`
 hosts: [{name: a, address: 192.0.2.10, inCluster: true, pools: [{name: tank}]}]
+nodeNetworks: [192.0.2.0/24]
 kmsProvider: {enabled: true, secret: keys}
 backup: {targets: [{name: Far, repository: /backups, secret: offsite}]}`)
 	if err != nil {

@@ -51,11 +51,11 @@ func variants(t *testing.T) (list []variant) {
 	for layout, more := range map[string]string{
 		"": ofPod, "directory: {servers: 192.0.2.10}\ncontrollerConfig: {replication: {hosts: 192.0.2.11}}\n": ofPod,
 		routed(tankPool): ofPod, listed(innerHost, outsider): ofPod, listed(innerHost) + "router: {hostNetwork: true}\n": ofPod,
-		listed(innerHost) + "defaults: 0.6\n": capacity,
-		listed(outsider):                      capacity, outside + "portalHints: 192.0.2.10\n": "", outside + routed(tankPool): capacity,
+		listed(innerHost): capacity,
+		listed(outsider):  capacity, outside + "portalHints: 192.0.2.10\n": "", outside + routed(tankPool): capacity,
 	} {
 		for text, kubernetes := range map[string]string{layout: render.Newest, layout + features + more: "v1.29.0"} {
-			values, err := render.ParseValues(withPool(text))
+			values, err := render.ParseValues(withPool(text) + "nodeNetworks: [0.0.0.0/0, '::/0']\n")
 			if err != nil {
 				t.Fatal(err)
 			}

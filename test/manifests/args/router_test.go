@@ -137,7 +137,8 @@ func rights(objects []render.Object, account string) (list []string) {
 
 func TestSidecarPermissionsMoveToTheRouter(t *testing.T) {
 	const options = "csiDriver: {storageCapacity: true}\nchap: {secretsNamespace: a}"
-	want := slices.DeleteFunc(rights(validChart(t, options), "tarn-controller"), func(r string) bool { return r == "create secrets" })
+	isOnlyInChart := func(right string) bool { return right == "create serviceaccounts/token" }
+	want := slices.DeleteFunc(rights(validChart(t, options), "tarn-controller"), func(r string) bool { return r == "create secrets" || isOnlyInChart(r) })
 	want = append(want, "get replicasets", "get leases", "update leases")
 	slices.Sort(want)
 	const reader = "get csidrivers, get persistentvolumes, list persistentvolumes, list volumesnapshotcontents"
@@ -151,7 +152,7 @@ func TestSidecarPermissionsMoveToTheRouter(t *testing.T) {
 		"encrypted":     {objectsOf(t, "encrypted", "chap-secrets", "storage-capacity", "two-hosts", "router"), keyOwner},
 		"appliance":     {objectsOf(t, "appliance", "router"), reader},
 	} {
-		if diff := cmp.Diff(want, rights(c.objects, "tarn-router")); diff != "" {
+		if diff := cmp.Diff(want, slices.DeleteFunc(rights(c.objects, "tarn-router"), isOnlyInChart)); diff != "" {
 			t.Errorf("%s: the router's permissions differ:\n%s", name, diff)
 		}
 		if got := strings.Join(rights(c.objects, "tarn-controller"), ", "); got != c.host {

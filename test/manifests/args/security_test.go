@@ -3,7 +3,6 @@ package args
 import (
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/tarn-csi/tarn/test/manifests/render"
@@ -18,10 +17,7 @@ func objectsOf(t *testing.T, overlay string, components ...string) []render.Obje
 	return objects
 }
 
-const (
-	protectedLabel = "node-restriction.kubernetes.io/tarn-storage-host"
-	legacyLabel    = "tarn-csi.github.io/storage-host"
-)
+const protectedLabel = "node-restriction.kubernetes.io/tarn-storage-host"
 
 func TestNoKubeletCanAttractTheController(t *testing.T) {
 	for _, overlay := range render.Overlays {
@@ -36,19 +32,14 @@ func TestNoKubeletCanAttractTheController(t *testing.T) {
 	}
 }
 
-func TestLegacyComponentKeepsTheOldLabelAndWarns(t *testing.T) {
-	const component = "legacy-storage-host-label"
-	for _, overlay := range render.Components[component] {
-		for _, p := range pods(t, overlay, component) {
-			selector, _ := p.spec["nodeSelector"].(map[string]any)
-			_, protected := selector[protectedLabel]
-			if p.kind == "StatefulSet" && (selector[legacyLabel] != "true" || protected || p.spec["nodeName"] != nil) {
-				t.Errorf("%s: the controller selects %v on node %v", overlay, selector, p.spec["nodeName"])
+func TestOnlyTheComponentLetsNodesPullTheImage(t *testing.T) {
+	for _, overlay := range render.Overlays {
+		for want, components := range map[string][]string{"Never": nil, "IfNotPresent": {"registry"}} {
+			for _, p := range pods(t, overlay, components...) {
+				if got := named(t, items(p.spec, "containers"), "tarn")["imagePullPolicy"]; got != want {
+					t.Errorf("%s with %v: the %s has the pull policy %v, want %s", overlay, components, p.kind, got, want)
+				}
 			}
-		}
-		warns := func(o render.Object) bool { return strings.HasPrefix(o.Text("metadata", "name"), "warning-") }
-		if !slices.ContainsFunc(objectsOf(t, overlay, component), warns) {
-			t.Errorf("%s: kubectl apply prints no warning", overlay)
 		}
 	}
 }

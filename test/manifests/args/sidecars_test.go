@@ -7,19 +7,34 @@ import (
 	"testing"
 )
 
-const newDefaults = "defaults: 0.6\n"
-
 func TestTheSidecarsOfARouterCannotReachTheKeys(t *testing.T) {
 	const account = "tarn-sidecars-b"
-	objects := validChart(t, newDefaults+listed(innerHost)+"nameSuffix: -b\nsnapshots: true\ncsiDriver: {storageCapacity: true}")
+	objects := validChart(t, listed(innerHost)+"nameSuffix: -b\nsnapshots: true\ncsiDriver: {storageCapacity: true}")
 	own := rights(objects, account)
 	lacking := slices.DeleteFunc(rights(objects, "tarn-router-b"), func(r string) bool { return slices.Contains(own, r) })
 	const onlyOfTheRouter = "create secrets, create serviceaccounts/token, create tokenreviews, delete leases, get configmaps, get secrets, list leases, patch configmaps, patch leases, patch secrets"
 	if got := strings.Join(lacking, ", "); got != onlyOfTheRouter {
 		t.Errorf("only the router can %s", got)
 	}
+	wantOwnToken(t, podOfKind(t, objects, "Deployment").spec, account)
+}
 
-	spec := podOfKind(t, objects, "Deployment").spec
+func TestTheSidecarsOfAControllerCannotReachTheKeys(t *testing.T) {
+	const account = "tarn-sidecars"
+	for _, values := range []string{"csiDriver: {storageCapacity: true}", "pools: []\nlocalOnly: true\nhosts: [{name: a, pools: [{name: tank}]}]"} {
+		objects := validChart(t, values)
+		own := rights(objects, account)
+		lacking := slices.DeleteFunc(rights(objects, "tarn-controller"), func(r string) bool { return slices.Contains(own, r) })
+		const onlyOfTarn = "create leases, create secrets, create serviceaccounts/token, create tokenreviews, delete leases, get configmaps, get secrets, list leases, patch configmaps, patch leases"
+		if got := strings.Join(lacking, ", "); got != onlyOfTarn {
+			t.Errorf("%s: only Tarn can %s", values, got)
+		}
+		wantOwnToken(t, podOfKind(t, objects, "StatefulSet").spec, account)
+	}
+}
+
+func wantOwnToken(t *testing.T, spec map[string]any, account string) {
+	t.Helper()
 	containers := items(spec, "containers")
 	for _, c := range slices.DeleteFunc(slices.Clone(containers), func(c map[string]any) bool { return !isSidecar(c) }) {
 		if mount := named(t, items(c, "volumeMounts"), "sidecar-token"); mount["mountPath"] != "/var/run/secrets/kubernetes.io/serviceaccount" || mount["readOnly"] != true {
@@ -39,20 +54,10 @@ func TestTheSidecarsOfARouterCannotReachTheKeys(t *testing.T) {
 
 func TestSeparateSidecarsCannotReadTheSecretsOfTarnsNamespace(t *testing.T) {
 	const ownNamespace = "chap: {secretsNamespace: tarn}\n"
-	if _, err := chart(t, newDefaults+listed(innerHost)+ownNamespace); !strings.Contains(fmt.Sprint(err), "another namespace") {
-		t.Errorf("got %v", err)
-	}
-	validChart(t, listed(innerHost)+ownNamespace) // as in version 0.5.0
-	validChart(t, newDefaults+listed(innerHost)+"chap: {secretsNamespace: tarn-chap}")
-}
-
-func TestOnlyTheNewDefaultsChangeAccountsAndParents(t *testing.T) {
-	for values, want := range map[string]string{
-		"": "false false", "defaults: 0.4": "false false", newDefaults: "true true", newDefaults + "controllerConfig: {closeParents: false}": "true false",
-	} {
-		objects := validChart(t, listed(innerHost)+values)
-		if got := fmt.Sprint(rights(objects, "tarn-sidecars") != nil, load(t, podOfKind(t, objects, "StatefulSet")).CloseParents); got != want {
-			t.Errorf("%q: the separate account and closeParents are %s, want %s", values, got, want)
+	for _, layout := range []string{listed(innerHost), ""} {
+		if _, err := chart(t, layout+ownNamespace); !strings.Contains(fmt.Sprint(err), "another namespace") {
+			t.Errorf("got %v", err)
 		}
 	}
+	validChart(t, listed(innerHost)+"chap: {secretsNamespace: tarn-chap}")
 }

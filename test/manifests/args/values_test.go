@@ -33,6 +33,9 @@ func chart(t *testing.T, text string) ([]render.Object, error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if _, isSet := values["nodeNetworks"]; !isSet && values["localOnly"] == nil {
+		values["nodeNetworks"] = []any{"0.0.0.0/0", "::/0"} // the chart needs some
+	}
 	return render.Template("tarn", values, render.Newest)
 }
 
@@ -95,7 +98,7 @@ var settings = map[string]forms{
 	"driverName: %s":   {`a.b|" csi.example.com "`, `tarn|A.b|a..b|a-.b|a.b1|a.` + strings.Repeat("b", 62)},
 	"retiredPools: %s": {`old|"Old, older"|[]|["007"]`, `tank|Tank|tank/csi|a-`},
 	"events: %s":       booleans,
-	"nodeNetworks: %s": {`192.0.2.0/24|"10.0.0.0/8, 2001:DB8::/32"|[]|0.0.0.0/0|192.0.2.128/25|"::/0"`,
+	"nodeNetworks: %s": {`192.0.2.0/24|"192.0.0.0/8, 2001:DB8::/32"|0.0.0.0/0|[192.0.2.128/25, 192.0.2.0/28]|"::/0, 0.0.0.0/0"`,
 		`192.0.2.1/24|192.0.2.64/25|192.0.2.0|10.0.0.0/33|10.0.0.0/08|2001:db8::1/64|[""]|lan/0`},
 	"pools: %s": {`{name: a, parent: a/b, addresses: 192.0.2.1}`, `tank|[{name: a}]|{name: a}`},
 	"pools: [{name: a, parent: a/b, addresses: 192.0.2.1}, {addresses: 192.0.2.1, %s}]": {
@@ -146,6 +149,8 @@ var settings = map[string]forms{
 	"keyService: {%s}":           {`port: "19806"|port: 0|configMap: a, nodeAccount: b|dir: /a|addresses: 192.0.2.1`, `port: 99999|configMap: ""|nodeAccount: a b|dir: a|addresses: a/b`},
 	"nodeKeyFile: %s":            paths,
 	"deleteForeignSnapshots: %s": booleans,
+	"allowUnsafeCloning: %s":     booleans,
+	"defaultKeepDeleted: %s":     {`0|7d|1h|3650d`, `7|59m|3651d`},
 	"closeParents: %s":           booleans,
 	"mode: %s":                   {`Controller`, `both`},
 	"nodeName: %s":               {`Worker-1.lan`, `a_b|a..b`},
@@ -180,6 +185,9 @@ func TestChartAndProgramReadSettingsAlike(t *testing.T) {
 			values := "controllerConfig:\n  " + text
 			if key, _, _ := strings.Cut(text, ":"); slices.Contains([]string{"protocols", "driverName", "events", "nodeNetworks", "kms", "pools", "retiredPools"}, key) {
 				values = text
+			}
+			if !strings.HasPrefix(text, "nodeNetworks:") {
+				text += "\nnodeNetworks: [0.0.0.0/0, '::/0']" // as chart adds them
 			}
 			want, programErr := readConfig(t, withPool(text))
 			objects, chartErr := chart(t, values)

@@ -141,7 +141,7 @@ func TestChartWorksAsADependency(t *testing.T) {
 	for text, want := range map[string]bool{
 		"tarn: {enabled: false}": false,
 		"tarn: {enabled: 'no'}":  false,
-		"global: {imageRegistry: example.com}\ntarn: {enabled: true, pools: [{name: a, parent: a/b, addresses: 192.0.2.1}]}": true,
+		"global: {imageRegistry: example.com}\ntarn: {enabled: true, nodeNetworks: 192.0.2.0/24, pools: [{name: a, parent: a/b, addresses: 192.0.2.1}]}": true,
 	} {
 		child, err := loader.Load(Chart())
 		if err != nil {

@@ -10,10 +10,10 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 )
 
-const (
-	newDefaults = "pools: []\ndefaults: 0.6\n"
-	oldDefaults = "pools: []\ndefaults: 0.4\n"
-)
+const noPools = "pools: []\n"
+
+// ofAnyCluster is an API that `helm template` does not list.
+const ofAnyCluster = "apps/v1/Deployment"
 
 // withoutCRDs renders an installation in a cluster without the snapshot CRDs, and returns its objects and notes.
 func withoutCRDs(t *testing.T, values string) ([]Object, string) {
@@ -22,7 +22,7 @@ func withoutCRDs(t *testing.T, values string) ([]Object, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := renderChart(chart, "tarn", combinedWith(t, values), Newest, nil)
+	files, err := renderChart(chart, "tarn", combinedWith(t, values), Newest, nil, ofAnyCluster)
 	if err != nil {
 		t.Fatalf("%s: %v", values, err)
 	}
@@ -55,26 +55,24 @@ func layout(objects []Object) string {
 func TestOneHostRunsNoMoreThanItNeeds(t *testing.T) {
 	const common = "budget of controller, budget of router, controller 1x1, node eachx3, router "
 	for values, want := range map[string]string{
-		newDefaults + listed(innerHost):                                 common + "1x5",
-		newDefaults + listed(innerHost) + "snapshots: true":             common + "1x6",
-		newDefaults + listed(innerHost) + "router: {replicas: 2}":       common + "2x5",
-		newDefaults + listed(innerHost) + "router: {replicas: 0}":       common + "0x5",
-		newDefaults + listed(innerHost) + "router: {nodeNames: [a, b]}": common + "2x5",
-		newDefaults + listed(innerHost) + "router: {enabled: true}":     common + "2x5",
-		oldDefaults + listed(innerHost):                                 common + "2x6",
-		"pools: []\n" + listed(innerHost):                               common + "2x6",
+		noPools + listed(innerHost):                                 common + "1x5",
+		noPools + listed(innerHost) + "snapshots: true":             common + "1x6",
+		noPools + listed(innerHost) + "router: {replicas: 2}":       common + "2x5",
+		noPools + listed(innerHost) + "router: {replicas: 0}":       common + "0x5",
+		noPools + listed(innerHost) + "router: {nodeNames: [a, b]}": common + "2x5",
+		noPools + listed(innerHost) + "router: {enabled: true}":     common + "2x5",
 	} {
 		if objects, _ := withoutCRDs(t, values); layout(objects) != want {
 			t.Errorf("%s: got %s, want %s", values, layout(objects), want)
 		}
 	}
-	if got := layout(mustTemplate(t, newDefaults+listed(innerHost))); got != common+"1x6" {
+	if got := layout(mustTemplate(t, noPools+listed(innerHost))); got != common+"1x6" {
 		t.Errorf("with the snapshot CRDs: got %s", got)
 	}
 }
 
 func TestTheNotesSayWhyVolumeSnapshotsAreOff(t *testing.T) {
-	for values, want := range map[string]bool{"defaults: 0.6": true, "defaults: 0.4": true, "snapshots: 'no'": false} {
+	for values, want := range map[string]bool{"": true, "snapshots: 'no'": false} {
 		if _, notes := withoutCRDs(t, values); strings.Contains(notes, "no snapshot CRDs") != want {
 			t.Errorf("%s: the notes are %s", values, notes)
 		}
@@ -90,13 +88,12 @@ func TestOnlyAnUpgradeWarnsOfARollback(t *testing.T) {
 	}
 }
 
-func TestDefaultsFillOnlyEmptyRequests(t *testing.T) {
+func TestOnlyEmptyRequestsAreFilled(t *testing.T) {
 	for values, want := range map[string]string{
-		"":              "map[cpu:20m memory:48Mi]",
-		"defaults: 0.4": "map[cpu:20m memory:48Mi]",
-		"defaults: 0.4\nnode: {resources: {requests: {cpu: 1}}}":                 "map[cpu:1 memory:48Mi]",
-		"defaults: 0.6\nnode: {resources: {requests: {cpu: 20m, memory: null}}}": "map[cpu:20m]",
-		"defaults: 0.6\nnode: {resources: {requests: null}}":                     "<nil>",
+		"": "map[cpu:20m memory:56Mi]",
+		"node: {resources: {requests: {cpu: 1}}}":                 "map[cpu:1 memory:56Mi]",
+		"node: {resources: {requests: {cpu: 20m, memory: null}}}": "map[cpu:20m]",
+		"node: {resources: {requests: null}}":                     "<nil>",
 	} {
 		got, _, _ := unstructured.NestedFieldNoCopy(containersOf(t, values)["DaemonSet/tarn"], "resources", "requests")
 		if fmt.Sprint(got) != want {
@@ -105,35 +102,63 @@ func TestDefaultsFillOnlyEmptyRequests(t *testing.T) {
 	}
 }
 
-func TestNewDefaultsNeedTheNameOfTheInstallation(t *testing.T) {
-	const target = "backup: {targets: [{name: offsite, repository: 's3:https://s3.example.com/b', secret: offsite"
-	wantRefusals(t, map[string]string{newDefaults + listed(innerHost) + target + "}]}\n": "installation: production"})
-	withoutCRDs(t, newDefaults+listed(innerHost)+target+", installation: home}]}\n")
-	withoutCRDs(t, oldDefaults+listed(innerHost)+target+"}]}\n")
-}
-
-func TestAHostOutsideNodeNetworksIsReported(t *testing.T) {
+func TestAHostOutsideNodeNetworksIsRefused(t *testing.T) {
 	const other, cause = "nodeNetworks: 10.0.0.0/8\n", "which is outside nodeNetworks"
 	outer := func(address string) string {
 		return listed("{name: nas, address: "+address+", pools: {name: tank}}") + "router: {nodeNames: a}\n"
 	}
 	wantRefusals(t, map[string]string{
-		newDefaults + other + listed(innerHost):                                          cause,
-		newDefaults + "nodeNetworks: 10.0.0.0/8\n" + edited("192.0.2.10", "172.16.0.10"): cause,
-		newDefaults + other + outer("192.0.2.11"):                                        cause,
-		newDefaults + "nodeNetworks: 192.0.2.0/24\n" + outer("10.0.0.1"):                 cause,
-		"defaults: 0.6\n" + other:                                                        cause,
+		noPools + other + listed(innerHost):                                          cause,
+		noPools + "nodeNetworks: 10.0.0.0/8\n" + edited("192.0.2.10", "172.16.0.10"): cause,
+		noPools + other + outer("192.0.2.11"):                                        cause,
+		noPools + "nodeNetworks: 192.0.2.0/24\n" + outer("10.0.0.1"):                 cause,
+		other: cause,
 	})
-	for values, want := range map[string]bool{
-		oldDefaults + other + listed(innerHost):                                                  true,
-		newDefaults + other + outer("172.16.0.10"):                                               false, // a routed network
-		newDefaults + other + edited("{name: tank}", "{name: tank, addresses: 10.0.0.1}"):        false,
-		newDefaults + other + listed(innerHost) + "nodeConfig: {nodeAddresses: 10.0.0.1}":        false,
-		newDefaults + "nodeNetworks: [10.0.0.0/8, 192.0.2.10/32]\n" + listed(innerHost):          false,
-		newDefaults + "nodeNetworks: '2001:db8::/64'\n" + edited("192.0.2.10", "'2001:db8::10'"): false,
+	withoutCRDs(t, noPools+other+outer("172.16.0.10")) // a routed network
+	withoutCRDs(t, noPools+other+edited("{name: tank}", "{name: tank, addresses: 10.0.0.1}"))
+	withoutCRDs(t, noPools+other+listed(innerHost)+"nodeConfig: {nodeAddresses: 10.0.0.1}")
+	withoutCRDs(t, noPools+"nodeNetworks: [10.0.0.0/8, 192.0.2.10/32]\n"+listed(innerHost))
+	withoutCRDs(t, noPools+"nodeNetworks: '2001:db8::/64'\n"+edited("192.0.2.10", "'2001:db8::10'"))
+}
+
+func TestNodesNeedTheirNetworks(t *testing.T) {
+	const none, advice = "nodeNetworks: []\n", "set nodeNetworks"
+	wantRefusals(t, map[string]string{
+		none:                               advice,
+		none + noPools + listed(innerHost): advice,
+		none + noPools + listed("{name: nas, address: 192.0.2.11, pools: {name: tank}}"): advice,
+	})
+	mustTemplate(t, none+"localOnly: true")
+	mustTemplate(t, none+"controllerConfig: {nodeNetworks: 192.0.2.0/24}")
+	mustTemplate(t, "nodeNetworks: [0.0.0.0/0, '::/0']")
+}
+
+// `helm template` cannot see the snapshot CRDs, so its upgrade must not remove their sidecar.
+func TestATemplateKeepsTheSnapshotter(t *testing.T) {
+	chart, err := loader.Load(Chart())
+	if err != nil {
+		t.Fatal(err)
+	}
+	files, err := renderChart(chart, "tarn", combinedWith(t, ""), Newest, nil)
+	if err != nil || !strings.Contains(files["tarn/templates/controller.yaml"], "name: csi-snapshotter") {
+		t.Errorf("the controller has no csi-snapshotter: %v", err)
+	}
+}
+
+func TestNoNodePullsTheImageUnderItsDefaultName(t *testing.T) {
+	for values, want := range map[string]string{
+		"":                                      "Never",
+		"image: {tag: v1}":                      "Never",
+		"global: {imageRegistry: ghcr.io}":      "Never",
+		"image: {pullPolicy: IfNotPresent}":     "IfNotPresent",
+		"image: {repository: example.com/tarn}": "",
+		"global: {imageRegistry: example.com}":  "",
 	} {
-		if _, notes := withoutCRDs(t, values); strings.Contains(notes, cause) != want {
-			t.Errorf("%s: the notes are %s", values, notes)
+		all := containersOf(t, "kmsProvider: {enabled: true}\n"+values)
+		for _, name := range []string{"DaemonSet/tarn", "StatefulSet/tarn", "StatefulSet/kms"} {
+			if got := all[name].Text("imagePullPolicy"); got != want {
+				t.Errorf("%q: %s has the pull policy %q, want %q", values, name, got, want)
+			}
 		}
 	}
 }

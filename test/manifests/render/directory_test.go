@@ -22,7 +22,7 @@ func TestChartAndComponentRunTwoHosts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want, got := byName(t, component), byName(t, chart)
+		want, got := byName(t, component), byName(t, withOneAccount(chart))
 		for _, name := range []string{"ConfigMap tarn/tarn-controller", "ConfigMap tarn/tarn-node"} {
 			if text := fmt.Sprint(got[name]); want[name] != nil && !strings.Contains(text, "192.0.2.10:9806 [2001:db8::11]:9806") {
 				t.Errorf("%s: %s lacks the servers: %s", overlay, name, text)

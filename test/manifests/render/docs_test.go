@@ -1,7 +1,6 @@
 package render
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -73,9 +72,6 @@ func valuesFile(page, name string) ([]byte, error) {
 	return os.ReadFile(filepath.Join(Root(), name))
 }
 
-// longOutage matches a configuration in which iSCSI disks outlast a reboot. With directory.servers, they wait an hour.
-var longOutage = regexp.MustCompile(`iscsiOutage: 30m|servers:`)
-
 // The chart renders with every documented set of values.
 func TestTheChartTakesTheDocumentedValues(t *testing.T) {
 	found := 0
@@ -106,12 +102,8 @@ func TestTheChartTakesTheDocumentedValues(t *testing.T) {
 			}
 		}
 		found++
-		objects, err := Template("tarn", values, Newest)
-		if err != nil {
+		if _, err := Template("tarn", values, Newest); err != nil {
 			t.Errorf("%s: %q: %v", where, argv, err)
-		}
-		if argv[0] == "install" && slices.Contains(argv, "--namespace") && !longOutage.MatchString(fmt.Sprintf("%#v", objects)) {
-			t.Errorf("%s: %q keeps the short default of iscsiOutage", where, argv)
 		}
 	})
 	if found < 2 {

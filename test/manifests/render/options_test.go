@@ -55,8 +55,8 @@ metrics: {enabled: true, podMonitor: {enabled: true, interval: 30s, labels: {rel
 	}
 }
 
-// `helm upgrade --reuse-values` supplies none of the newer defaults.
-func TestChartRendersWithoutNewerValues(t *testing.T) {
+// Helm removes the default of a key without a value.
+func TestChartRendersWithEmptyKeys(t *testing.T) {
 	if _, err := Template("tarn", combinedWith(t, "{directory: null, kms: null, kmsProvider: null, metrics: null, "+
 		"sidecarArgs: null, ports: {keyService: null}, image: {pullPolicy: null}, node: {podLabels: null, extraEnv: null}, "+
 		"enabled: null, global: null, commonLabels: null, commonParameters: null, extraEnv: null, seLinuxOptions: null, "+

@@ -61,8 +61,8 @@ var Components = map[string][]string{
 	"two-hosts":        {"combined", "combined-1.29", "encrypted", "appliance"},
 	"node-key-on-host": {"combined", "combined-1.29", "split", "appliance"},
 
-	"without-snapshots":         {"combined", "combined-1.29", "split", "appliance"},
-	"legacy-storage-host-label": {"combined", "combined-1.29", "split", "csi-0.2"},
+	"without-snapshots": {"combined", "combined-1.29", "split", "appliance"},
+	"registry":          Overlays,
 }
 
 // For returns the components that support an overlay.

@@ -113,8 +113,8 @@ func TestUpgradeKeepsTheRouterStepsInOrder(t *testing.T) {
 	}
 }
 
-// `helm upgrade --reuse-values` replaces the chart's defaults with those of the installed chart.
-func TestRouterNeedsNoNewerDefaults(t *testing.T) {
+// The templates repeat the router's defaults for a values file whose key has no value.
+func TestBothCopiesOfTheRoutersDefaultsAgree(t *testing.T) {
 	values := routed("{name: tank, hosts: 192.0.2.10}") + "metrics: {enabled: true}"
 	chart, err := loader.Load(Chart())
 	if err != nil {

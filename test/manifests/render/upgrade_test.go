@@ -17,7 +17,7 @@ import (
 
 const (
 	protectedLabel = "node-restriction.kubernetes.io/tarn-storage-host"
-	legacyLabel    = "tarn-csi.github.io/storage-host"
+	otherLabel     = "example.com/storage-host"
 )
 
 // combinedWith returns the example "combined" with the top-level keys of a values file.
@@ -36,7 +36,6 @@ func TestChartSelectsTheStorageHostSafely(t *testing.T) {
 	for controller, label := range map[string]string{
 		"{}":                             protectedLabel,
 		"{nodeName: storage-1}":          "",
-		"{legacyStorageHostLabel: true}": legacyLabel,
 		"{legacyStorageHostLabel: 'no'}": protectedLabel,
 		"{nodeSelector: {" + protectedLabel + ": null, a.node-restriction.kubernetes.io/zfs: true}}": "a.node-restriction.kubernetes.io/zfs",
 	} {
@@ -59,13 +58,10 @@ func TestChartSelectsTheStorageHostSafely(t *testing.T) {
 		if err != nil || !cmp.Equal(want, got) {
 			t.Errorf("%s: got the selector %v, %v; want %v", controller, got, err, want)
 		}
-		if notes := files["tarn/templates/NOTES.txt"]; strings.Contains(notes, "WARNING") != (label == legacyLabel) {
-			t.Errorf("%s: only the old label must cause a warning:\n%s", controller, notes)
-		}
 	}
-	for _, label := range []string{legacyLabel, "kubernetes.io/hostname", "my-node-restriction.kubernetes.io/zfs"} {
+	for _, label := range []string{otherLabel, "kubernetes.io/hostname", "my-node-restriction.kubernetes.io/zfs"} {
 		_, err := Template("tarn", combinedWith(t, "controller: {nodeSelector: {"+protectedLabel+": null, "+label+": a}}"), Newest)
-		if err == nil || !strings.Contains(err.Error(), "legacyStorageHostLabel") {
+		if err == nil || !strings.Contains(err.Error(), "any node can set") {
 			t.Errorf("a selector with only %s: %v", label, err)
 		}
 	}
@@ -100,9 +96,9 @@ func TestUpgradeNamesTheMissingStep(t *testing.T) {
 		cluster      cluster
 		values, want string
 	}{
-		{cluster{label: legacyLabel}, "", "kubectl label node NAME " + protectedLabel},
-		{cluster{label: legacyLabel}, "controller: {legacyStorageHostLabel: true}", ""},
-		{cluster{label: legacyLabel}, "controller: {nodeName: storage-1}", ""},
+		{cluster{label: otherLabel}, "", "kubectl label node NAME " + protectedLabel},
+		{cluster{label: otherLabel}, "controller: {legacyStorageHostLabel: true}", "set controller.nodeName instead"},
+		{cluster{label: otherLabel}, "controller: {nodeName: storage-1}", ""},
 		{cluster{label: protectedLabel, parameters: map[string]any{"protocol": "nfs", "zfs.compression": "lz4"}}, "", "`kubectl delete storageclass tarn-nfs`"},
 		{cluster{label: protectedLabel, parameters: map[string]any{"protocol": "nfs", "zfs.compression": "lz4", "mode": "0777"}}, "", ""},
 	} {

@@ -54,8 +54,8 @@ func TestKubernetesTakesTheDocumentation(t *testing.T) {
 				t.Errorf("%s:%d: %v", d.Path, b.Line, err)
 			}
 			for _, o := range objects {
-				if slices.Contains([]string{"Kustomization", "OCIRepository", "HelmRelease", "Application"}, o.Text("kind")) {
-					continue // test/docs checks the fields
+				if slices.Contains([]string{"Kustomization", "OCIRepository", "HelmRelease", "Application", "CiliumClusterwideNetworkPolicy", "Tier", "GlobalNetworkPolicy"}, o.Text("kind")) {
+					continue // test/docs checks these
 				}
 				found++
 				if err := validateUse(o); err != nil {

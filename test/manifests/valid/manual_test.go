@@ -24,7 +24,7 @@ func TestChartAcceptsTheListsOfTheManual(t *testing.T) {
 			}
 			found++
 			check(t, fmt.Sprint(d.Path, ":", b.Line), func() ([]render.Object, error) {
-				var values map[string]any
+				values := map[string]any{"nodeNetworks": "192.0.2.0/24"} // from the first installation
 				if err := yaml.Unmarshal([]byte(b.Text), &values); err != nil {
 					return nil, err
 				}

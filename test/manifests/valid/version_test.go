@@ -43,6 +43,7 @@ func TestKubernetesTakesTheChartsCommonSettings(t *testing.T) {
 	check(t, "common settings", func() ([]render.Object, error) {
 		values, err := render.ParseValues(`
 pools: {name: tank, parent: tank/csi, addresses: 192.0.2.10}
+nodeNetworks: 192.0.2.0/24
 kmsProvider: {enabled: true}
 metrics: {enabled: true}
 commonLabels: {tier: 1, managed: true, empty: ""}

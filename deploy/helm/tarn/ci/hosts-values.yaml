@@ -1,5 +1,4 @@
 # A host in the cluster, a host outside it with a standby, and a failover pair
-defaults: "0.6"
 nodeNetworks: [192.0.2.0/24]
 hosts:
 - {name: storage-1, address: 192.0.2.10, inCluster: true, pools: [{name: tank}]}

@@ -1,4 +1,4 @@
-{{/* tarn.backup.complete adds the defaults, which `helm upgrade --reuse-values` omits, and refuses contradictory values. */}}
+{{/* tarn.backup.complete restores the defaults after an empty key, and refuses contradictory values. */}}
 {{- define "tarn.backup.complete" -}}
 {{- $backup := merge (get .Values "backup" | default dict) (dict "resticImage" "" "targets" list) }}
 {{- $_ := set .Values "backup" $backup }}
@@ -11,15 +11,6 @@
   {{- fail "backup.resticImage and controllerConfig.backup.restic are both set: remove one" }}
 {{- end }}
 {{- if not (and .Values.controller.enabled (or $backup.targets (get $other "targets"))) }}{{ $_ := set $backup "resticImage" "" }}{{ end }}
-{{- end }}
-
-{{/* tarn.backup.checkNames takes the targets. The chart cannot invent a name, because a rebuilt cluster needs the same one, and any other cluster another. */}}
-{{- define "tarn.backup.checkNames" -}}
-{{- range . }}
-  {{- if not (get . "installation") }}
-    {{- fail (printf "the backup target %s has no installation: add a name for this cluster, such as `installation: production`, so that no other cluster takes its backups" .name) }}
-  {{- end }}
-{{- end }}
 {{- end }}
 
 {{/* tarn.backup.config takes .Values.backup, and prints the controller's setting or nothing. */}}

@@ -9,6 +9,9 @@
 {{- $pools := list }}
 {{- $routed := .Values.router.enabled }}
 {{- if $routed }}{{ include "tarn.router.check" . }}{{ end }}
+{{- if and (include "tarn.sidecars.ownAccount" .Values) (eq .Values.chap.secretsNamespace .Release.Namespace) }}
+  {{- fail (printf "chap.secretsNamespace is %q, where the sidecars could read Tarn's keys: move the Secrets of `chap: secrets` to another namespace" .Release.Namespace) }}
+{{- end }}
 {{- include "tarn.checkDaemons" (list . $node $controller) }}
 {{- if or $routed .Values.controller.enabled }}{{ range ternary .Values.router.pools $own $routed }}{{ $pools = append $pools .name }}{{ end }}{{ end }}
 {{- range get $controller "retiredPools" | default list }}
@@ -163,12 +166,16 @@
 {{- end }}
 
 {{/*
-tarn.checkNodeNetworks takes .Values, and whether a mismatch is an error. The pods on a host in the cluster connect from that host's own
+tarn.checkNodeNetworks takes .Values. The pods on a host in the cluster connect from that host's own
 address. A host outside the cluster can be in another network, unless one of the two values is still the manual's example.
 */}}
 {{- define "tarn.checkNodeNetworks" -}}
-{{- $values := first . }}
+{{- $values := . }}
 {{- $networks := dig "nodeNetworks" $values.nodeNetworks $values.controllerConfig }}
+{{- $servesNodes := and (or $values.hosts (and $values.controller.enabled $values.pools)) (not (get $values.controllerConfig "localOnly")) }}
+{{- if and $servesNodes (not $networks) }}
+  {{- fail "a node could claim any address, and so open its volumes to any machine: set nodeNetworks to the network of your nodes, such as 192.0.2.0/24" }}
+{{- end }}
 {{- $choosesAddress := or $values.portalHints (get $values.nodeConfig "portalHints") (get $values.nodeConfig "nodeAddresses")
                           (include "tarn.extraEnv" (list $values "node") | regexMatch `TARN_(NODE_)?ADDRESS`) }}
 {{- if and $networks (not $choosesAddress) (not (get $values.controllerConfig "localOnly")) }}
@@ -181,8 +188,7 @@ address. A host outside the cluster can be in another network, unless one of the
     {{- $isInCluster := ternary (dig "host" "inCluster" false .) $values.controller.enabled (hasKey . "host") }}
     {{- $hasExample := or (has $example $networks) (include "tarn.isInNetworks" (list $address (list $example))) }}
     {{- if and (not $isInside) (or $isInCluster $hasExample) }}
-      {{- $text := printf "the pool %s has the address %s, which is outside nodeNetworks (%s), so nodes in its network cannot use any volume: correct one of them, or add %s/%d to nodeNetworks" .name $address (join ", " $networks) $address (ternary 128 32 (contains ":" $address)) }}
-      {{- if last $ }}{{ fail $text }}{{ else }}{{ include "tarn.warn" (list $values $text) }}{{ end }}
+      {{- fail (printf "the pool %s has the address %s, which is outside nodeNetworks (%s), so nodes in its network cannot use any volume: correct one of them, or add %s/%d to nodeNetworks" .name $address (join ", " $networks) $address (ternary 128 32 (contains ":" $address))) }}
     {{- end }}
   {{- end }}
 {{- end }}

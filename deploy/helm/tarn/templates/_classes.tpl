@@ -79,6 +79,13 @@ A class with pool or poolSelector gets neither.
 {{- end }}
 {{- end }}
 
+{{/* tarn.classes.keepTrashParameter takes .Values and the rules. The value `defaults` has added this parameter, and a class cannot change. */}}
+{{- define "tarn.classes.keepTrashParameter" -}}
+{{- range (first .).storageClasses }}
+  {{- if has .name (last $).shippedClasses }}{{ include "tarn.classes.addParameters" (list . (dict "keepDeleted" "7d") "" (last $).parameters) }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* tarn.classes.markDefault takes the value of defaultStorageClass and the classes. */}}
 {{- define "tarn.classes.markDefault" -}}
 {{- $name := first . }}

@@ -71,7 +71,6 @@ runDir: /run/tarn{{ . }}
 {{- $config := dict "protocols" .Values.protocols "pools" .Values.pools }}
 {{- if .Values.hosts }}{{ $config = merge (include "tarn.hosts.config" .Values | fromYaml) (omit $config "pools") }}{{ end }}
 {{- if not .Values.events }}{{ $_ := set $config "events" false }}{{ end }}
-{{- if get .Values "closesParents" }}{{ $_ := set $config "closeParents" true }}{{ end }}
 {{- with get .Values "kms" }}{{ $_ := set $config "kms" . }}{{ end }}
 {{- with include "tarn.backup.config" .Values.backup }}{{ $_ := set $config "backup" (fromYaml .) }}{{ end }}
 {{- with get .Values "retiredPools" }}{{ $_ := set $config "retiredPools" . }}{{ end }}

@@ -41,7 +41,6 @@ With `hosts`, the pod has no sidecars, and joining hosts copy its endpoint, whic
 
 {{/* tarn.kms.complete adds the provider's classes and refuses contradictory KMS values. */}}
 {{- define "tarn.kms.complete" -}}
-{{- /* With --reuse-values, the values of an older release lack kmsProvider. */}}
 {{- $provider := merge (get .Values "kmsProvider" | default dict) (dict "enabled" false "secret" "tarn-kms-keys" "storageClasses" list) }}
 {{- $_ := set .Values "kmsProvider" $provider }}
 {{- $names := list }}

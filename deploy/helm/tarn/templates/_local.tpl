@@ -56,10 +56,6 @@ so the template reads them from the cluster.
       {{- fail (printf "hosts: the single machine serves the pool %s, which this upgrade would end: give its host inCluster: true, and the pool the parent %s" $old.name $old.parent) }}
     {{- end }}
   {{- end }}
-  {{- $hasNetworks := dig "nodeNetworks" .Values.nodeNetworks .Values.controllerConfig }}
-  {{- if and (eq (get .Values "defaults" | toString) "0.6") (not (get .Values "localOnly")) (not $hasNetworks) }}
-    {{- fail "without localOnly, a node with any address could get volumes: set nodeNetworks to the network of your nodes" }}
-  {{- end }}
 {{- end }}
 {{- range .Values.hosts }}
   {{- if and (get $.Values "localOnly") (not (get . "inCluster")) }}

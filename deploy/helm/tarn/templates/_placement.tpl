@@ -1,14 +1,11 @@
 {{/* tarn.storageHostSelector renders the controller's nodeSelector. It refuses a selector that any node could satisfy. */}}
 {{- define "tarn.storageHostSelector" -}}
 {{- $label := "node-restriction.kubernetes.io/tarn-storage-host" }}
-{{- $legacy := "tarn-csi.github.io/storage-host" }}
 {{- $selector := deepCopy (get .Values.controller "nodeSelector" | default dict) }}
 {{- if .Values.controller.nodeNames }}
-  {{- $selector = omit $selector $label $legacy }}
-{{- else if get .Values.controller "legacyStorageHostLabel" }}
-  {{- $selector = merge (omit $selector $label) (dict $legacy "true") }}
+  {{- $selector = omit $selector $label }}
 {{- else if not (include "tarn.isProtected" $selector) }}
-  {{- fail (printf "controller.nodeSelector has only labels that any node can set on itself to obtain the master key: add %s, or set controller.nodeName. An upgrade can keep the old label with controller.legacyStorageHostLabel=true" $label) }}
+  {{- fail (printf "controller.nodeSelector has only labels that any node can set on itself to obtain the master key: add %s, or set controller.nodeName" $label) }}
 {{- end }}
 {{- toYaml $selector }}
 {{- end }}

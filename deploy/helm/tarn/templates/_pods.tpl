@@ -1,4 +1,4 @@
-{{/* tarn.completeValues adds the defaults that are absent if `helm upgrade --reuse-values` keeps the values of an older chart. */}}
+{{/* tarn.completeValues restores the defaults that Helm removes if a values file has their key without a value. */}}
 {{- define "tarn.completeValues" -}}
 {{- $_ := merge .Values.ports (dict "controllerMetrics" 19804 "nodeMetrics" 19805 "keyService" 19806 "directory" 9806 "router" 9802 "routerMetrics" 19802 "routerProbe" 19803) }}
 {{- $directory := dict "servers" list "hostSecret" "tarn-directory-host" "nodeSecret" "tarn-directory-node" }}
@@ -56,10 +56,11 @@ annotations: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
 
-{{/* tarn.imageFields prints the image of a container that runs Tarn. */}}
+{{/* tarn.imageFields prints the image of a container that runs Tarn. Anyone could publish a privileged image under the default name. */}}
 {{- define "tarn.imageFields" -}}
-image: {{ include "tarn.image" . | quote }}
-{{- with get .Values.image "pullPolicy" }}
+{{- $image := include "tarn.image" . -}}
+image: {{ quote $image }}
+{{- with get .Values.image "pullPolicy" | default (ternary "Never" "" (hasPrefix "ghcr.io/tarn-csi/tarn:" $image)) }}
 imagePullPolicy: {{ . }}
 {{- end }}
 {{- end }}

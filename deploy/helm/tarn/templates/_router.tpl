@@ -1,4 +1,4 @@
-{{/* tarn.router.defaults repeats values.yaml, which `helm upgrade --reuse-values` ignores. */}}
+{{/* tarn.router.defaults repeats values.yaml, because an empty key `router` removes those defaults. */}}
 {{- define "tarn.router.defaults" -}}
 enabled: false
 pools: []
@@ -107,9 +107,6 @@ earlier hints stay first. A host outside nodeNetworks is skipped, because the ro
 {{- end }}
 {{- if not (or $router.nodeNames (include "tarn.isProtected" $router.nodeSelector)) }}
   {{- fail "router.nodeSelector has only labels that any node can set on itself to obtain the router's certificate: add node-restriction.kubernetes.io/tarn-router, or set router.nodeNames" }}
-{{- end }}
-{{- if and (include "tarn.sidecars.ownAccount" .Values) (eq .Values.chap.secretsNamespace .Release.Namespace) }}
-  {{- fail (printf "chap.secretsNamespace is %q, where the sidecars could read Tarn's keys: move the Secrets of `chap: secrets` to another namespace" .Release.Namespace) }}
 {{- end }}
 {{- if has $router.certSecret (list .Values.directory.nodeSecret .Values.chap.nodeKeysSecret) }}
   {{- fail (printf "router.certSecret is %q, which node pods mount: give the router's certificate its own Secret" $router.certSecret) }}

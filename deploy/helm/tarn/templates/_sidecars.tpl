@@ -5,9 +5,9 @@
 tarn-{{ ternary "router" "controller" .Values.router.enabled }}{{ .Values.nameSuffix }}
 {{- end }}
 
-{{/* tarn.sidecars.ownAccount takes .Values. It prints the name of the account that only the sidecars of a router use, or nothing. */}}
+{{/* tarn.sidecars.ownAccount takes .Values. It prints the name of the account that only the sidecars use, or nothing if they run in no pod. */}}
 {{- define "tarn.sidecars.ownAccount" -}}
-{{ if and .router.enabled (get . "separatesSidecars") }}tarn-sidecars{{ .nameSuffix }}{{ end }}
+{{ if or .router.enabled .controller.enabled }}tarn-sidecars{{ .nameSuffix }}{{ end }}
 {{- end }}
 
 {{/* tarn.sidecars.subjects renders the subjects of a role that the sidecars need. */}}
@@ -18,6 +18,24 @@ subjects:
   name: {{ . }}
   namespace: {{ $.Release.Namespace | quote }}
 {{- end }}
+{{- end }}
+
+{{/* tarn.sidecars.firstToken takes the root. It renders the init container that stores the sidecars' first token. */}}
+{{- define "tarn.sidecars.firstToken" -}}
+{{- $routed := .Values.router.enabled -}}
+- name: sidecar-token
+  {{- include "tarn.imageFields" . | nindent 2 }}
+  args: [sidecar-token, {{ include "tarn.sidecars.ownAccount" .Values }}, /sidecar-token]
+  securityContext: {{- include (ternary "tarn.router.unprivileged" "tarn.unprivileged" $routed) .Values | nindent 4 }}
+  resources: {{- toYaml (ternary .Values.router .Values.controller $routed).resources | nindent 4 }}
+  volumeMounts:
+  - {name: sidecar-token, mountPath: /sidecar-token}
+{{- end }}
+
+{{/* tarn.sidecars.renewal takes .Values, and prints the variables with which Tarn renews that token. */}}
+{{- define "tarn.sidecars.renewal" -}}
+- {name: SIDECAR_ACCOUNT, value: {{ include "tarn.sidecars.ownAccount" . }} }
+- {name: SIDECAR_TOKEN_DIR, value: /sidecar-token}
 {{- end }}
 
 {{/* tarn.sidecars renders the containers. Their timeout exceeds operationTimeout (2 min), so they wait for a result instead of retrying. */}}
@@ -72,8 +90,6 @@ subjects:
   resources: {{- toYaml (ternary $values.router $values.controller $values.router.enabled).sidecarResources | nindent 4 }}
   volumeMounts:
   - {name: socket, mountPath: /csi}
-  {{- if include "tarn.sidecars.ownAccount" $values }}
   # Kubernetes does not mount the pod's token into a container that uses this path.
   - {name: sidecar-token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
-  {{- end }}
 {{- end }}

@@ -10,7 +10,7 @@
     {{- if hasKey (dig "metadata" "labels" dict .) $label }}{{ $labeled = true }}{{ end }}
   {{- end }}
   {{- if and $nodes (not $labeled) }}
-    {{- fail (printf "no node has the storage host's label: run `kubectl label node NAME %s=true`, or set controller.nodeName. To keep the old label, set controller.legacyStorageHostLabel=true" $label) }}
+    {{- fail (printf "no node has the storage host's label: run `kubectl label node NAME %s=true`, or set controller.nodeName" $label) }}
   {{- end }}
 {{- end }}
 {{- end }}

@@ -19,13 +19,12 @@
   {{- include "tarn.backup.complete" . }}
   {{- include "tarn.kms.complete" . }}
   {{- include "tarn.classes.complete" (list . $rules.parameters) }}
-  {{- $defaults := get $rules.defaults (get .Values "defaults") }}
-  {{- include "tarn.defaults.add" (list . $defaults $rules.parameters) }}
+  {{- if get .Values "defaults" }}{{ include "tarn.classes.keepTrashParameter" (list .Values $rules) }}{{ end }}
+  {{- include "tarn.fillEmpty" (list . $rules) }}
   {{- include "tarn.local.complete" (list .Values $rules) }}
   {{- include "tarn.warnOfIgnored" (list .Values $rules) }}
   {{- include "tarn.checkTogether" . }}
-  {{- include "tarn.checkNodeNetworks" (list .Values (get $defaults "checksNetwork")) }}
-  {{- if get $defaults "needsInstallation" }}{{ include "tarn.backup.checkNames" .Values.backup.targets }}{{ end }}
+  {{- include "tarn.checkNodeNetworks" .Values }}
   {{- $_ := set .Values "checked" true }}
 {{- end }}
 {{- end }}

@@ -8,6 +8,7 @@
 {{- end }}
 {{- include "tarn.checkStorageHostLabel" . }}
 {{- $directory := or .Values.directory.servers .Values.router.enabled }}
+{{- $hasSidecars := not .Values.router.enabled }}
 {{- $shared := and $directory .Values.sharedCertificates }}
 # The controller runs on the storage host. A StatefulSet never runs two copies of a pod, so no leader election is
 # needed. With several hosts, the sidecars of a host wait until that host has a pool.
@@ -50,8 +51,11 @@ spec:
       hostIPC: true
       # Longer than tarn's shutdown: 30 s for calls, then 30 s for background operations.
       terminationGracePeriodSeconds: 90
-      {{- with .Values.backup.resticImage }}
+      {{- if or $hasSidecars .Values.backup.resticImage }}
       initContainers:
+      {{- end }}
+      {{- if $hasSidecars }}{{ include "tarn.sidecars.firstToken" . | nindent 6 }}{{ end }}
+      {{- with .Values.backup.resticImage }}
       - name: restic
         image: {{ include "tarn.inRegistry" (list $.Values .) | quote }}
         command: [cp, /usr/bin/restic, /opt/restic/restic]
@@ -117,6 +121,7 @@ spec:
           value: tarn-key-service{{ .Values.nameSuffix }}
         - name: TARN_KEY_SERVICE_NODE_ACCOUNT
           value: tarn-node{{ .Values.nameSuffix }}
+        {{- include "tarn.sidecars.renewal" .Values | nindent 8 }}
         {{- end }}
         {{- if .Values.metrics.enabled }}
         - name: TARN_HTTP_ADDRESS
@@ -171,7 +176,10 @@ spec:
         {{- if .Values.backup.resticImage }}
         - {name: restic, mountPath: /opt/restic, readOnly: true}
         {{- end }}
-      {{- if not .Values.router.enabled }}{{ include "tarn.sidecars" . | nindent 6 }}{{ end }}
+        {{- if $hasSidecars }}
+        - {name: sidecar-token, mountPath: /sidecar-token}
+        {{- end }}
+      {{- if $hasSidecars }}{{ include "tarn.sidecars" . | nindent 6 }}{{ end }}
       {{- include "tarn.kms.container" . | nindent 6 }}
       volumes:
       {{- if $shared }}
@@ -180,6 +188,10 @@ spec:
       {{- end }}
       {{- if .Values.hosts }}{{ include "tarn.keyServiceVolume" .Values | nindent 6 }}{{ end }}
       {{- include "tarn.kms.volume" . | nindent 6 }}
+      {{- if $hasSidecars }}
+      - name: sidecar-token
+        emptyDir: {medium: Memory}
+      {{- end }}
       - name: host
         hostPath: {path: /, type: Directory}
       - name: socket

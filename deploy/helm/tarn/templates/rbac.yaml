@@ -159,10 +159,7 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: tarn-capacity{{ .Values.nameSuffix }}
-subjects:
-- kind: ServiceAccount
-  name: {{ include "tarn.sidecars.account" . }}
-  namespace: {{ .Release.Namespace | quote }}
+{{ include "tarn.sidecars.subjects" . }}
 {{- end }}
 {{- if .Values.chap.secretsNamespace }}
 ---

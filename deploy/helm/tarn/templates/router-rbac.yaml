@@ -44,13 +44,6 @@ rules:
   resourceNames: [tarn-ca{{ .Values.nameSuffix }}]
   verbs: [get, patch]
 {{- end }}
-{{- with include "tarn.sidecars.ownAccount" .Values }}
-# The router passes the token of this account to its sidecars.
-- apiGroups: [""]
-  resources: [serviceaccounts/token]
-  resourceNames: [{{ . }}]
-  verbs: [create]
-{{- end }}
 {{- if .Values.csiDriver.storageCapacity }}
 - apiGroups: [storage.k8s.io]
   resources: [csistoragecapacities]

@@ -3,7 +3,6 @@
 {{- if .Values.router.enabled }}
 {{- $router := .Values.router }}
 {{- $servesKeys := include "tarn.router.servesKeys" . }}
-{{- $sidecarAccount := include "tarn.sidecars.ownAccount" .Values }}
 {{- $service := print "router-keys" .Values.nameSuffix }}
 {{- $selector := set (include "tarn.selector" . | fromYaml) "app.kubernetes.io/component" "router" | toJson }}
 apiVersion: v1
@@ -57,16 +56,7 @@ spec:
       securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
       # Longer than the 30 s that tarn waits for calls.
       terminationGracePeriodSeconds: 45
-      {{- if $sidecarAccount }}
-      initContainers:
-      - name: sidecar-token
-        {{- include "tarn.imageFields" . | nindent 8 }}
-        args: [sidecar-token, {{ $sidecarAccount }}, /sidecar-token]
-        securityContext: {{- include "tarn.router.unprivileged" .Values | nindent 10 }}
-        resources: {{- toYaml $router.resources | nindent 10 }}
-        volumeMounts:
-        - {name: sidecar-token, mountPath: /sidecar-token}
-      {{- end }}
+      initContainers: {{- include "tarn.sidecars.firstToken" . | nindent 6 }}
       containers:
       - name: tarn
         {{- include "tarn.imageFields" . | nindent 8 }}
@@ -110,10 +100,7 @@ spec:
         - name: TARN_KEY_SERVICE_ADDRESS
           value: {{ join "," $router.keyServiceAddresses | default (printf "$(%s_SERVICE_HOST)" (upper $service | replace "-" "_")) | quote }}
         {{- end }}
-        {{- if $sidecarAccount }}
-        - {name: SIDECAR_ACCOUNT, value: {{ $sidecarAccount }} }
-        - {name: SIDECAR_TOKEN_DIR, value: /sidecar-token}
-        {{- end }}
+        {{- include "tarn.sidecars.renewal" .Values | nindent 8 }}
         {{- if .Values.metrics.enabled }}
         - {name: TARN_HTTP_ADDRESS, value: ":{{ .Values.ports.routerMetrics }}"}
         {{- end }}
@@ -139,9 +126,7 @@ spec:
         {{- if .Values.hosts }}
         - {name: state, mountPath: /state}
         {{- end }}
-        {{- if $sidecarAccount }}
         - {name: sidecar-token, mountPath: /sidecar-token}
-        {{- end }}
       {{- include "tarn.sidecars" . | nindent 6 }}
       volumes:
       - name: socket
@@ -157,10 +142,8 @@ spec:
       - name: state
         emptyDir: {medium: Memory}
       {{- end }}
-      {{- if $sidecarAccount }}
       - name: sidecar-token
         emptyDir: {medium: Memory}
-      {{- end }}
 {{- if $servesKeys }}
 ---
 # The kubelet turns a Service's name into variables for all pods of the namespace. Tarn would read TARN_ROUTER_PORT as a setting.

@@ -1,12 +1,36 @@
 {{- if include "tarn.enabled" . -}}
 {{- with include "tarn.sidecars.ownAccount" .Values -}}
-# The sidecars of a router use this account instead of their pod's, which can read the keys. rbac.yaml has its other roles.
+# The sidecars use this account instead of their pod's, which can read the keys. rbac.yaml has its other roles.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ . }}
   namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "tarn.labels" $ | nindent 4 }}
+---
+# Tarn passes the token of that account to the sidecars.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tarn-sidecar-token{{ $.Values.nameSuffix }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels: {{- include "tarn.labels" $ | nindent 4 }}
+rules:
+- apiGroups: [""]
+  resources: [serviceaccounts/token]
+  resourceNames: [{{ . }}]
+  verbs: [create]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tarn-sidecar-token{{ $.Values.nameSuffix }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels: {{- include "tarn.labels" $ | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: tarn-sidecar-token{{ $.Values.nameSuffix }} }
+subjects:
+- {kind: ServiceAccount, name: {{ include "tarn.sidecars.account" $ }}, namespace: {{ $.Release.Namespace | quote }} }
+{{- if $.Values.router.enabled }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -41,5 +65,6 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ . }} }
 subjects:
 - {kind: ServiceAccount, name: {{ . }}, namespace: {{ $.Release.Namespace | quote }} }
+{{- end }}
 {{- end }}
 {{- end }}

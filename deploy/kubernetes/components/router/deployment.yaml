@@ -39,6 +39,7 @@ spec:
       containers:
       - name: tarn
         image: ghcr.io/tarn-csi/tarn:dev
+        imagePullPolicy: Never
         args:
         - serve
         - --log-format=json
@@ -74,7 +75,7 @@ spec:
         livenessProbe: {httpGet: {port: probe, path: /healthz, scheme: HTTP}, initialDelaySeconds: 120, periodSeconds: 20, timeoutSeconds: 5, failureThreshold: 6}
         # There is no memory limit, because it would also apply to commands such as `tarn volumes`.
         resources:
-          requests: {cpu: 50m, memory: 64Mi}
+          requests: {cpu: 10m, memory: 56Mi}
         volumeMounts:
         - {name: socket, mountPath: /csi}
         - {name: config, mountPath: /etc/tarn/config, readOnly: true}
@@ -102,7 +103,7 @@ spec:
           valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.name}}
         securityContext: *unprivileged
         resources: &sidecar
-          requests: {cpu: 10m, memory: 32Mi}
+          requests: {cpu: 3m, memory: 48Mi}
           limits: {memory: 256Mi}
         volumeMounts: &socket
         - {name: socket, mountPath: /csi}

@@ -22,7 +22,7 @@ spec:
           capabilities: {drop: [ALL]}
           seccompProfile: {type: RuntimeDefault}
         resources:
-          requests: {cpu: 10m, memory: 32Mi}
+          requests: {cpu: 3m, memory: 48Mi}
           limits: {memory: 256Mi}
         volumeMounts:
         - {name: socket, mountPath: /csi}

@@ -30,6 +30,7 @@ spec:
       containers:
       - name: tarn
         image: tarn
+        imagePullPolicy: Never
         args:
         - serve
         - --config=/etc/tarn/config/node.yaml

@@ -34,6 +34,7 @@ spec:
       containers:
       - name: tarn
         image: tarn
+        imagePullPolicy: Never
         args:
         - serve
         - --config=/etc/tarn/config/controller.yaml

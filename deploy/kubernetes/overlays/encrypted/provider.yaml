@@ -15,6 +15,7 @@ spec:
         - {name: kms-keys, mountPath: /etc/tarn/kms, readOnly: true}
       - name: kms
         image: tarn
+        imagePullPolicy: Never
         args: [kms, serve, "--endpoint=unix:///kms/kms.sock", --key-file=/etc/tarn/kms/kms.keys]
         securityContext:
           runAsUser: 0
@@ -23,7 +24,7 @@ spec:
           capabilities: {drop: [ALL]}
           seccompProfile: {type: RuntimeDefault}
         resources:
-          requests: {cpu: 10m, memory: 32Mi}
+          requests: {cpu: 3m, memory: 48Mi}
           limits: {memory: 256Mi}
         volumeMounts:
         - {name: kms-socket, mountPath: /kms}
