@@ -184,6 +184,7 @@ type kustomization struct {
 	Kind       string   `yaml:"kind"`
 	Namespace  string   `yaml:"namespace"`
 	Resources  []string `yaml:"resources"`
+	Components []string `yaml:"components"`
 	Images     []struct {
 		Name    string `yaml:"name"`
 		NewName string `yaml:"newName"`
@@ -203,6 +204,14 @@ type kustomization struct {
 		Behavior  string   `yaml:"behavior"`
 		Files     []string `yaml:"files"`
 	} `yaml:"configMapGenerator"`
+}
+
+// deniesNFS checks a network plugin's policy, whose schema this module lacks.
+func deniesNFS(text string) error {
+	if !strings.Contains(text, "Deny") || !strings.Contains(text, "2049") {
+		return errors.New("the policy does not deny the port of NFS")
+	}
+	return nil
 }
 
 // object decodes and validates one Kubernetes object.
@@ -227,6 +236,9 @@ func object(text string) error {
 		"helm.toolkit.fluxcd.io/v2 HelmRelease":            as((*helmRelease).wrong),
 		"kustomize.toolkit.fluxcd.io/v1 Kustomization":     as((*fluxKustomization).wrong),
 		"argoproj.io/v1alpha1 Application":                 as((*application).wrong),
+		"cilium.io/v2 CiliumClusterwideNetworkPolicy":      deniesNFS,
+		"projectcalico.org/v3 GlobalNetworkPolicy":         deniesNFS,
+		"projectcalico.org/v3 Tier":                        func(string) error { return notEmpty("metadata.name", len(h.Metadata.Name)) },
 		"v1 Secret":                                        as(func(o *secret) error { return notEmpty("stringData", len(o.StringData)) }),
 		"kustomize.config.k8s.io/v1beta1 Kustomization":    as(func(o *kustomization) error { return notEmpty("resources", len(o.Resources)) }),
 	}[h.APIVersion+" "+h.Kind]
