@@ -8,19 +8,21 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/datapath/export"
+	"github.com/tarn-csi/tarn/pkg/linux/procs"
 )
 
 // copyTimeout is shorter than the orchestrator's timeout, so that the user sees why the call waits.
 const copyTimeout = 10 * time.Second
 
-// copyThread matches the file "stat" of a kernel thread that runs a COPY of NFS 4.2 (nfsd4_copy in fs/nfsd/nfs4proc.c).
-// The parent 2 proves a kernel thread, because a process's own name is too short to imitate it.
-var copyThread = regexp.MustCompile(`^\d+ \(copy thread\) \S 2 `)
+// copyThread matches the file "status" of a kernel thread that runs a COPY of NFS 4.2 (nfsd4_copy in fs/nfsd/nfs4proc.c).
+// Only kernel threads have the parent 2. Unlike "stat", that file never waits for its process.
+var copyThread = regexp.MustCompile(`(?s)^Name:\tcopy thread\n.*\nPPid:\t2\n`)
 
 var _ export.Copier = (*Exporter)(nil)
 
@@ -32,22 +34,22 @@ func (e *Exporter) AwaitCopies(ctx context.Context, v export.Volume, addresses [
 	if hasFiles, err := r.hasOpenFiles(v.Source, addresses); err != nil || !hasFiles {
 		return err
 	}
-	threads, err := filepath.Glob(filepath.Join(r.proc, "[0-9]*/stat"))
+	threads, err := procs.List(os.DirFS(r.proc))
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
 	for range (retry.Backoff{First: 20 * time.Millisecond, Max: time.Second}).Attempts(ctx) {
-		if threads = slices.DeleteFunc(threads, runsNoCopy); len(threads) == 0 {
+		if threads = slices.DeleteFunc(threads, r.runsNoCopy); len(threads) == 0 {
 			return nil
 		}
 	}
 	return fault.New(fault.Unavailable, "the NFS server is still copying a file, possibly for this node, and could overwrite newer data: retry, because the copy ends by itself")
 }
 
-func runsNoCopy(stat string) bool {
-	text, _ := os.ReadFile(stat) // the process has ended
+func (r *Releaser) runsNoCopy(pid int) bool {
+	text, _ := os.ReadFile(filepath.Join(r.proc, strconv.Itoa(pid), "status")) // the process has ended
 	return !copyThread.Match(text)
 }
 
