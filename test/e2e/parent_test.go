@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"errors"
 	"maps"
 	"os"
 	"os/exec"
@@ -33,11 +34,13 @@ func TestClosedParent(t *testing.T) {
 	}
 	// A parent of version 0.6.0 is open.
 	file := filepath.Join(t.TempDir(), "tarn.yaml")
-	restartWith := func(settings string) {
-		writeFile(t, file, settings)
-		startPlugins(t, "--config", file) // restarts the daemon
+	writeFile(t, file, "closeParents: false\n")
+	startPlugins(t, "--config", file) // restarts the daemon
+	restartWithDefaults := func() {
+		if err := errors.Join(os.Truncate(file, 0), host.Daemon.Stop(deadline(t)), host.Daemon.Start(deadline(t))); err != nil {
+			t.Fatal(err)
+		}
 	}
-	restartWith("closeParents: false\n")
 	realhost.Sh(t, "chmod", "755", parent)
 	earlier := newVolume("closed-earlier", "squash", "none")
 	earlier.up()
@@ -45,7 +48,7 @@ func TestClosedParent(t *testing.T) {
 		t.Fatalf("a user cannot write below an open parent: %v", err)
 	}
 
-	restartWith("")
+	restartWithDefaults()
 	if touchAsUser(parent, "closed-earlier/closed") == nil {
 		t.Error("a user of the host can write to a volume")
 	}
@@ -71,13 +74,14 @@ func TestClosedParent(t *testing.T) {
 
 	// An export of the parent itself squashes root on the way to the volumes.
 	realhost.Sh(t, "zfs", "set", "sharenfs=ro", host.Pool.Parent())
-	restartWith("")
+	restartWithDefaults()
 	wantMode("710")
 	below := newVolume("closed-below-export", "squash", "none")
 	below.up()
 	use(below)
 	realhost.Sh(t, "zfs", "inherit", "sharenfs", host.Pool.Parent())
-	restartWith("")
+	realhost.Sh(t, "rm", "/etc/exports.d/zfs.exports", "/etc/exports.d/zfs.exports.lock")
+	restartWithDefaults()
 	wantMode("700")
 
 	local := newVolume("closed-local", "localAccess", "true")
