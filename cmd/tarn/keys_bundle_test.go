@@ -20,6 +20,17 @@ func TestSavedKeysPassThroughPipes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	isRecorded := func() bool { _, err := os.Stat(dir + "/last-save.json"); return err == nil }
+	sent, err := keys(nil, "save", "--unconfirmed")
+	if err != nil || isRecorded() {
+		t.Fatalf("an unconfirmed save must succeed without a record: %v", err)
+	}
+	if _, err := keys(sent[:len(sent)/2], "confirm"); err == nil || isRecorded() {
+		t.Fatal("half a file counts as saved")
+	}
+	if _, err := keys(sent, "confirm"); err != nil || !isRecorded() {
+		t.Fatalf("a confirmed save is not recorded: %v", err)
+	}
 	file, err := keys(nil, "save")
 	if err != nil || os.Remove(dir+"/master.key") != nil {
 		t.Fatal(err)

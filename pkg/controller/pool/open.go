@@ -51,7 +51,7 @@ func (p *Pool) claim(ctx context.Context) error {
 	return nil
 }
 
-// isNew reports whether no driver has served a parent dataset, or the one of which it is a backup.
+// isNew reports whether no driver has served a parent dataset. A received copy of a served parent is not new.
 func isNew(parent zfs.Dataset) bool { return !record.ReadDriverMark(parent).Own }
 
 // NeedsIsolation reports whether nodes may mount the pool's NFS volumes only if they isolate their pods. That is false
