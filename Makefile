@@ -114,6 +114,10 @@ generate: ## [1 min] Regenerate the protobuf code and fail if it changes
 	hack/generate.sh
 	git diff --exit-code -- proto test/interop/xds/discoveryv2
 
+.PHONY: overlays
+overlays: ## [1 min] Regenerate the files of deploy/kubernetes that derive from the chart
+	cd test/manifests && CGO_ENABLED=0 ../../$(GO) run ./generate
+
 .PHONY: size
 size: build ## [1 min] Print the size of bin/tarn
 	@echo "bin/tarn has $$(wc -c <bin/tarn) bytes"
@@ -198,7 +202,7 @@ join: build-tools ## [12 min] Join a host and nodes by token while a node writes
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestJoin$$' ./test/system/join
 
 .PHONY: switch
-switch: build-tools build/failover-0.6.0 ## [8 min] Upgrade a router, a host and its standby from 0.6.0, and switch them to the list of hosts while a node writes
+switch: build-tools build/failover-0.6.0 ## [8 min] Switch a router, a host and its standby to the list of hosts with 0.6.0, and upgrade them while a node writes
 	$(MAKE) release RELEASE_FLAGS='-arch amd64 -only deb -out build/failover'
 	CGO_ENABLED=0 $(GO) test -tags vm -count 1 -v -timeout 2h -run '^TestSwitch$$' ./test/system/join
 
@@ -335,12 +339,20 @@ k8s-local: build ## [20 min] Move databases between local and network access in 
 	hack/k8s/run local
 
 .PHONY: k8s-router
-k8s-router: build ## [20 min] Upgrade a real cluster to a router with two storage hosts, and let a router and a host fail
+k8s-router: build plugin ## [20 min] Add a second storage host to a real cluster, and let a router and a host fail
 	hack/k8s/run router
 
 .PHONY: k8s-join
 k8s-join: build plugin build/k8s/release-0.6.0 ## [25 min] Switch a released cluster to a list of hosts, join and migrate, isolate pods, and restore the keys
 	hack/k8s/run join
+
+.PHONY: k8s-defaults
+k8s-defaults: build plugin ## [30 min] Install in each way with the fewest settings, and test the trash, the isolation and the closed parent (SCENARIOS)
+	hack/k8s/run defaults
+
+.PHONY: k8s-upgrade
+k8s-upgrade: build plugin build/k8s/release-0.6.0 ## [60 min] Upgrade each kind of installation of 0.6.0 while pods write (SCENARIOS)
+	hack/k8s/run upgrade
 
 .PHONY: k8s-plugin
 k8s-plugin: build plugin build/k8s/release-0.6.0 ## [25 min] Run each command of `kubectl tarn` in a real cluster, with one host inside and one outside
@@ -356,7 +368,8 @@ k8s-manual: build plugin ## [70 min] Follow the manual on stock machines, and co
 
 build/k8s/release-0.6.0:
 	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git clone -q . "$$source"; git -C "$$source" checkout -q $(RELEASED_COMMIT); \
-	$(MAKE) -C "$$source" release VERSION=0.6.0 RELEASE_FLAGS='-arch amd64 -only image,chart -out build/k8s'; mkdir -p $(@D); mv "$$source/build/k8s" $@
+	$(MAKE) -C "$$source" release VERSION=0.6.0 RELEASE_FLAGS='-arch amd64 -only image,chart,deb -out build/k8s'; \
+	git archive -o "$$source/build/k8s/source.tar" $(RELEASED_COMMIT) README.md docs deploy; mkdir -p $(@D); mv "$$source/build/k8s" $@
 
 .PHONY: k8s-backup
 k8s-backup: build ## [12 min] Back up and restore claims in a real cluster, with only the chart's values and one Secret

@@ -57,7 +57,7 @@ func prepareChecks(ctx context.Context, cfg config.Config) (func(context.Context
 		return client.ReviewBackups(ctx, cfg, target)
 	})
 	findings := append(checker.Keys(), check.Configuration(client.CompareWithDaemon(ctx, cfg)))
-	findings = append(findings, checker.Directories(client.QueryDirectories(ctx, cfg, log))...)
+	findings = append(findings, checker.Directories(client.QueryDirectories(ctx, cfg))...)
 	if cfg.Replicates() {
 		limited, cancel := context.WithTimeout(ctx, checkTimeout)
 		defer cancel()

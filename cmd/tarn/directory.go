@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/cli/client"
 	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -29,11 +28,11 @@ func directoryCommand() *cobra.Command {
 			return err
 		}
 		if len(cfg.DirectoryServers()) == 0 {
-			return errors.New("no directory is configured: set directory.servers, or pass --directory-server HOST")
+			return errors.New("this machine has no list of hosts, and so no directory: set hosts, or run `tarn join`")
 		}
 		var last []byte
 		show := func() error {
-			answers, err := client.QueryDirectories(c.Context(), cfg, quiet.Logger())
+			answers, err := client.QueryDirectories(c.Context(), cfg)
 			if err != nil || c.Context().Err() != nil {
 				return err
 			}

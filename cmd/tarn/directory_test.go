@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
+	"github.com/tarn-csi/tarn/test/fake/fakesite"
 )
 
 func TestDirectoryWatchPrintsEachChange(t *testing.T) {
@@ -24,10 +26,7 @@ func TestDirectoryWatchPrintsEachChange(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	dir := t.TempDir()
-	check(certs.Create(dir, nil))
-	files, err := certs.Open(filepath.Join(dir, certs.HostDir), quiet.Logger())
-	check(err)
+	site := fakesite.New(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	check(err)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -36,10 +35,12 @@ func TestDirectoryWatchPrintsEachChange(t *testing.T) {
 	output, w := io.Pipe()
 	root := rootCommand()
 	root.SetOut(w)
-	root.SetArgs([]string{"directory", "--watch", "--json", "--mode", "node",
-		"--directory-server", l.Addr().String(), "--directory-cert-dir", filepath.Join(dir, certs.NodeDir)})
+	site.Pool("tank").Hosts = []string{l.Addr().String()}
+	file := filepath.Join(t.TempDir(), "tarn.yaml")
+	check(os.WriteFile(file, []byte(site.RouterSettings()), 0o600))
+	root.SetArgs([]string{"directory", "--watch", "--json", "--config", file})
 	var work errgroup.Group
-	work.Go(func() error { return s.Serve(ctx, l, files.Server()) })
+	work.Go(func() error { return s.Serve(ctx, l, site.Certificate(certs.Host).Server()) })
 	work.Go(func() error { return w.CloseWithError(root.ExecuteContext(ctx)) })
 
 	lines := json.NewDecoder(output)
@@ -57,5 +58,4 @@ func TestDirectoryWatchPrintsEachChange(t *testing.T) {
 	_, err = io.ReadAll(output)
 	check(err)
 	check(work.Wait())
-	check(files.Close())
 }

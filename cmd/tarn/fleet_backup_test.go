@@ -104,7 +104,7 @@ func TestNoPathOfAHostCrossesTheLink(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "files")
 	s.fails("backup restore shop/web --path file --to "+dir, "^--to names a directory of the storage host")
 
-	conn, err := link.Dial(a.machine.CallAddress, s.Certificate(certs.RouterDir).Client(a.machine.Address))
+	conn, err := link.Dial(a.machine.CallAddress, s.Certificate(certs.Router).Client(a.machine.Address))
 	rig.Must(t, err)
 	defer conn.Close()
 	_, err = api.RestoreBackups.CallOver(t.Context(), link.Commands(conn), api.RestoreRequest{RestoreRequest: backup.RestoreRequest{To: dir, Paths: []string{"file"}}}, nil)

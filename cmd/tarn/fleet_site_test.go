@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -176,18 +175,8 @@ func (h *routedHost) wantText(output, want string) {
 
 // try returns all output of a command, followed by its error.
 func (s routerSite) try(ctx context.Context, line string) (string, error) {
-	var pools []map[string]any
-	for _, p := range s.Config.Routing.Pools {
-		pools = append(pools, map[string]any{"name": p.Name, "hosts": p.Hosts})
-	}
-	settings, err := json.Marshal(map[string]any{
-		"mode": "router", "runDir": s.CertDir, "directory": map[string]any{"certDir": s.Config.Directory.CertDir}, "router": map[string]any{"pools": pools},
-	})
-	if err != nil {
-		return "", err
-	}
 	file := filepath.Join(s.t.TempDir(), "router.yaml")
-	if err := os.WriteFile(file, settings, 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(s.RouterSettings()), 0o600); err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
@@ -196,7 +185,8 @@ func (s routerSite) try(ctx context.Context, line string) (string, error) {
 	root.SetOut(out)
 	root.SetErr(out)
 	root.SetArgs(append(strings.Fields(line), "--config", file))
-	if err = root.ExecuteContext(ctx); err != nil {
+	err := root.ExecuteContext(ctx)
+	if err != nil {
 		fmt.Fprintln(out, err)
 	}
 	return out.String(), err

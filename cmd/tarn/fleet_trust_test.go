@@ -30,7 +30,7 @@ func TestARoutersCommandsFollowItsDaemon(t *testing.T) {
 	alwaysAnswer(&daemon, api.GetRoutes, map[string]hosts.Route{
 		"a": {Refusal: "it is a copy from before a promotion"}, "b": {Server: "192.0.2.1:9806"}, "c": {Server: c.machine.Address},
 	})
-	s.Config.RunDir = s.CertDir
+	s.Config.RunDir = s.Config.StateDir
 	listener, err := net.Listen("unix", api.SummarySocket(s.Config))
 	rig.Must(t, err)
 	server := daemon.HTTP(t.Context())

@@ -50,10 +50,10 @@ func readCluster() (*ha.Cluster, error) {
 func haSetupCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "setup",
-		Short: "Configure this machine as a storage host or the witness",
-		Long: `Configure DRBD, corosync, fencing, Pacemaker and Tarn from the list of hosts, or
-without that list from ` + ha.File + `. Start the witness, and run the command
-on the first host and then on the second. Repeat it to apply a changed list.
+		Short: "Configure this host as half of a failover pair",
+		Long: `Configure DRBD, corosync, fencing, Pacemaker and Tarn from the list of hosts. Start
+the witness, and run the command on the first host and then on the second. Repeat
+it to apply a changed list.
 
 The command lists its steps and asks before it starts. It is safe to repeat, and
 refuses a disk that holds data.`,

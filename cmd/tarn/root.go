@@ -32,7 +32,7 @@ for administration. Run them as root, with the daemon's configuration.`,
 		SilenceErrors: true,
 	}
 	key, keys := keyCommand(), keysCommand()
-	addGroup(root, "Set up", demoCommand(), initCommand(), joinCommand(), machinesCommand(), key, certCommand())
+	addGroup(root, "Set up", demoCommand(), initCommand(), joinCommand(), machinesCommand(), key)
 	addGroup(root, "Run", serveCommand(), kmsCommand(), protectCommand(), backupCommand(), poolCommand(), haCommand(), keys, adoptCommand())
 	addGroup(root, "Inspect", statusCommand(), describeCommand(), checkCommand(), volumesCommand(), snapshotsCommand(), topCommand(), directoryCommand(), reportCommand(), versionCommand())
 	addGroup(root, "Repair", rollbackCommand(), cloneCommand(), filesCommand(), trashCommand(), recoverCommand(), orphansCommand(), unpublishCommand())

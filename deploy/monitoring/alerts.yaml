@@ -393,14 +393,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The certificate of {{ or $labels.storage_host $labels.instance }} expires within 90 days
-          description: Renew it with `tarn cert` or your own CA. Tarn needs no restart.
+          description: It should have renewed itself. Check the clock and `tarn machines list`.
       - alert: TarnCertificateExpired
         expr: tarn_problems{reason="CertificateExpired"} > 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: The certificate of {{ or $labels.storage_host $labels.instance }} has expired
-          description: Replication and routers fail, and nodes cannot follow a pool. Renew it with `tarn cert` or your own CA.
+          description: Replication and routers fail, and nodes cannot follow a pool. Check the clock and `tarn machines list`.
       - alert: TarnCertificateMissing
         expr: tarn_problems{reason="CertificateMissing"} > 0
         for: 10m

@@ -1,10 +1,10 @@
-# A storage host outside the cluster that runs the controller as a systemd unit. The
-# nodes use node.yaml.
+# A single storage host that runs the controller as a systemd unit, for an orchestrator
+# that calls its socket. The nodes use node.yaml. With Kubernetes, use hosts.yaml.
 
 # Serve only the Controller service.
 mode: controller
 
-# The socket that the CSI sidecars connect to.
+# The socket that the orchestrator connects to.
 endpoint: unix:///run/tarn/csi.sock
 
 # The pools that this host serves.

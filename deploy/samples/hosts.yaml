@@ -73,8 +73,6 @@ hosts:
     pools: [{name: safe}]
     failover: {disks: [/dev/disk/by-id/ata-DISK-2]}
 
-# Also accept the certificates in directory.certDir, if it has any. Turn this off once all machines have joined.
-sharedCertificates: false
 # The key file of tarn-kms.service. Hosts that join get its keys.
 kmsKeyFile: /etc/tarn/kms.keys
 

@@ -167,21 +167,12 @@ isolation:
   # true. It is needed where the plugin bypasses Tarn's rules.
   networkPolicy: false
 
-# The directory lets mounted volumes follow a pool to another storage host.
+# With a list of hosts (hosts.yaml), the directory lets mounted volumes follow a pool to
+# another storage host.
 directory:
-  # Where this storage host serves its directory: a port such as 9806, or
-  # ADDRESS:PORT. An empty value disables the server.
+  # The IP address at which this storage host accepts other machines. An empty value
+  # means all addresses.
   address: ""
-  # The directories of all storage hosts, such as [192.0.2.10, 192.0.2.11]. The
-  # default port is 9806. The node always subscribes to all of them.
-  servers:
-  # Replaces servers if there are many hosts. It lists the hosts of each pool that has
-  # several, such as {tank: [192.0.2.10, 192.0.2.11]}. The node subscribes to them
-  # while it uses the pool. Without either setting, a pool's volumes do not follow.
-  pools:
-  # The location of ca.crt, tls.crt and tls.key, which `tarn cert` creates. In node
-  # mode the default is /var/lib/tarn/certs/node. Changed files need no restart.
-  certDir: /var/lib/tarn/certs/host
   # The loopback port on which the node redirects iSCSI logins. Keep the port below
   # 1024, so that only root can listen there.
   redirectPort: 860
@@ -193,23 +184,12 @@ directory:
   # general iscsiOutage is longer, that value applies.
   iscsiOutage: 1h
 
-# Copies pools to other storage hosts, for a migration or a standby. It needs the directory.
+# With a list of hosts: the copies of pools, for a migration or a standby.
 replication:
-  # The IP addresses of the hosts that may send and receive pools, such as
-  # [192.0.2.10, 192.0.2.11]. Without this list, replication is off.
-  hosts:
-  # The port on which all these hosts listen.
+  # The port on which all hosts listen.
   port: 9803
   # The bytes per second that this host sends, such as 50Mi. 0 means no limit.
   bandwidthBytes: 0
-  # A copy that Tarn keeps current.
-  standby:
-    # The IP address of the host that keeps the copy. An empty value disables it.
-    host: ""
-    # The pools to copy. Without this list, all pools are copied.
-    pools:
-    # The time between two rounds: 10s to 7d.
-    interval: 5m
 
 # debug, info, warning or error. Secrets are never logged.
 logLevel: info

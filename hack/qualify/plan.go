@@ -29,7 +29,7 @@ var ownPieces = []piece{
 	failover("failover-outages", "HolderLost LinkCut WitnessLost DaemonRestart ServerStops DiskFails IdleNode RollingReboot SourceLostDuringResync Records"),
 	failover("failover-repairs", "FrozenHost DaemonHangs DeadNode SplitBrain ChangeSetting LargerDisks Records FullPool StaleCopy Undo"),
 	whole("failover-shared", "failover DISKS=SharedDisks", "TestFailoverWithSharedDisks", "PlannedMove PowerLoss UnsyncedWrite NetworkLoss Records").in(failoverTests).alone(),
-	whole("failover-upgrade", "failover DISKS=Upgrade", "TestFailoverWithUpgrade", "Packages Joined Split Switch Records").in(failoverTests).alone(),
+	whole("failover-upgrade", "failover DISKS=Upgrade", "TestFailoverWithUpgrade", "Switch Packages Joined Split PlannedMove Records").in(failoverTests).alone(),
 	whole("failover-versions", "failover DISKS=TwoVersions", "TestFailoverWithTwoVersions", "OneHost ToTheOlderHost ToTheNewerHost BothHosts Records").in(failoverTests).alone(),
 
 	// Debian 12's OpenZFS must not send encrypted volumes.
@@ -56,7 +56,7 @@ var ownPieces = []piece{
 
 	whole("join", "join", "TestJoin", "AddHost Migration Removal Standby Records LostCA").
 		in(joinTests).core("a removed node cannot write, and saved keys replace a lost CA"),
-	whole("switch", "switch", "TestSwitch", "Upgrade List FirstHost OtherMachines End Migration Records").in(joinTests),
+	whole("switch", "switch", "TestSwitch", "Refusal List FirstHost OtherMachines End Upgrade Migration Records").in(joinTests),
 
 	whole("router-hosts", "router HOSTS=TwoHosts", "TestRouterWithTwoHosts", "Sanity Trash MigrationAndPromotion").in(routerTests + " test/system/router/sanity"),
 	whole("router-pair", "router HOSTS=APair", "TestRouterWithAPair", "PowerLoss PlannedMove Records Problems").in(routerTests).alone(),
@@ -111,7 +111,9 @@ var ownPieces = []piece{
 	cluster("k8s-rebind").core("a rebuilt cluster gets its data back"),
 	cluster("k8s-local").core("a local volume never has two writers, even with a frozen kubelet"),
 	cluster("k8s-move"),
-	cluster("k8s-router"),
+	cluster("k8s-router").in("cmd/kubectl-tarn"),
+	cluster("k8s-defaults").in("cmd/kubectl-tarn"),
+	cluster("k8s-upgrade").in("cmd/kubectl-tarn"),
 	cluster("k8s-join").in("cmd/kubectl-tarn"),
 	cluster("k8s-backup"),
 	cluster("k8s-plugin").in("cmd/kubectl-tarn"),

@@ -25,7 +25,6 @@ var leftOut = map[string]string{
 	"TestPair/ZeroedAfterReboot":          "make machines runs it",
 	"TestPair/DeadNode":                   "make machines runs it",
 	"TestVolatileDisks":                   "make machines runs it",
-	"TestStartSidecarsInGuest":            "it is a part of TestVolatileDisks",
 	"TestFailoverWithDRBD/PlannedMove":    "router-pair has the same move",
 	"TestFailoverWithDRBD/TimedPowerLoss": "router-pair has the same power loss",
 	"TestFailoverWithDRBD/WriteLatency":   "it is a measurement",

@@ -20,7 +20,7 @@ const allSamples = "deploy/samples/*.yaml"
 
 // firstSamples are read before the others, because the first comment of a key wins. The first file has the defaults.
 var firstSamples = []string{
-	"deploy/samples/single.yaml", "deploy/samples/two-pools.yaml", "deploy/samples/node.yaml", "deploy/samples/appliance.yaml", "deploy/samples/router.yaml",
+	"deploy/samples/single.yaml", "deploy/samples/two-pools.yaml", "deploy/samples/node.yaml", "deploy/samples/appliance.yaml",
 }
 
 const configPageHead = `.TH TARN.YAML 5 "%s" "Tarn %s" "File Formats"

@@ -71,7 +71,9 @@ func (r *release) addPackages(f format) error {
 		})
 		info.Recommends = f.recommends
 		info.RPM.BuildHost = "localhost"
-		info.Scripts = nfpm.Scripts{PostInstall: "deploy/package/postinstall", PreRemove: "deploy/package/preremove", PostRemove: "deploy/package/postremove"}
+		info.Scripts = nfpm.Scripts{
+			PreInstall: "deploy/package/preinstall", PostInstall: "deploy/package/postinstall", PreRemove: "deploy/package/preremove", PostRemove: "deploy/package/postremove",
+		}
 		if info.Contents, err = r.stage(content); err != nil {
 			return err
 		}
@@ -114,7 +116,6 @@ func (r *release) packageFiles(f format) (files, error) {
 	for pattern, dir := range map[string]string{
 		"deploy/ocf/*":             agentDir,
 		"deploy/package/tarn.yaml": "/etc/tarn",
-		"deploy/systemd/csi-*.env": "/etc/tarn",
 		"deploy/*/*.service":       "/usr/lib/systemd/system",
 		r.work + "/*.8":            "/usr/share/man/man8",
 	} {

@@ -13,7 +13,7 @@ func withTarget(fields string) string {
 
 func TestBackupIsValidInEveryMode(t *testing.T) {
 	want := []BackupTarget{{"offsite", "/r", "/s", 50 << 20, true, 10 * time.Minute, []string{"s3.region=a"}, "production", "segments"}}
-	for _, sample := range []string{"single", "appliance", "node", "router"} {
+	for _, sample := range []string{"single", "appliance", "node"} {
 		c, err := load(t, "--config", samples+"/"+sample+".yaml")
 		if err == nil {
 			err = c.Parse("", "backup: {targets: {name: ' Offsite', repository: '/r ', secrets: ' /s', bandwidthBytes: 50Mi, appendOnly: yes, options: s3.region=a, installation: ' Production', disks: ' Segments'}}")

@@ -34,7 +34,7 @@ type KeyService struct {
 func (c *Config) FetchedKeyFile() string { return filepath.Join(c.StateDir, "fetched-key.json") }
 
 func (c *Config) bindCluster(set *pflag.FlagSet) {
-	set.StringVar(&c.Kubeconfig, "kubeconfig", "", "kubeconfig that \"tarn join\" wrote on a storage host outside the cluster")
+	set.StringVar(&c.Kubeconfig, "kubeconfig", "", "kubeconfig for a controller or a router that runs in no pod")
 	set.StringVar(&c.MasterKeySecret, "master-key-secret", "", "with --mode controller: name of the Kubernetes Secret that holds the master key if --master-key-file does not exist; a missing Secret is created")
 	set.StringVar(&c.HostName, "host-name", "", "name of this storage host or router, if the configuration lists hosts (default: the host name)")
 	set.StringVar(&c.CASecret, "ca-secret", "", "with --mode router: name of the Kubernetes Secret that holds the CA; a missing Secret is created")

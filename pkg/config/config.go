@@ -72,15 +72,13 @@ type Config struct {
 	Ephemeral          Ephemeral `yaml:"ephemeral"`
 	ControllerEndpoint string    `yaml:"controllerEndpoint"`
 
-	// Hosts lists all storage hosts and their pools. It replaces the other lists of pools and hosts, and
-	// gives each machine its own certificate.
+	// Hosts lists all storage hosts and their pools. Each machine then has its own certificate, and derives
+	// its peers from this list.
 	Hosts Hosts `yaml:"hosts"`
 	// HostName is the name of this storage host or router. The default is that of the machine.
 	HostName string `yaml:"hostName"`
 	// SharedSettings is a file that `tarn join` adds, and that Tarn keeps current. This file overrides it.
 	SharedSettings string `yaml:"sharedSettings"`
-	// SharedCertificates keeps any certificates in Directory.CertDir in use although Hosts is set.
-	SharedCertificates bool `yaml:"sharedCertificates"`
 	// CASecret is the Kubernetes Secret in which routers keep the CA. Without it, the CA is in StateDir.
 	CASecret string `yaml:"caSecret"`
 	// KMSKeyFile holds the keys of Tarn's KMS provider. They are saved with the other keys, and given to joining hosts.
@@ -102,7 +100,7 @@ type Config struct {
 	// Backup lists the repositories that receive backups of volumes.
 	Backup Backup `yaml:"backup"`
 	// Routing puts several storage hosts behind one driver.
-	Routing Routing `yaml:"router"`
+	Routing Routing `yaml:"-"`
 
 	// IQNPrefix and Instance form the start of every iSCSI name. They must be the same on the
 	// storage host and the nodes.
@@ -119,7 +117,7 @@ type Config struct {
 	// MasterKeyFile does not exist.
 	MasterKeySecret string     `yaml:"masterKeySecret"`
 	KeyService      KeyService `yaml:"keyService"`
-	// Kubeconfig gives a controller outside the cluster access to the Kubernetes API.
+	// Kubeconfig gives a controller or a router that runs in no pod access to the Kubernetes API.
 	Kubeconfig string `yaml:"kubeconfig"`
 
 	// HostRoot is where the host's root directory is mounted in the container. It is empty
@@ -200,14 +198,13 @@ func Default() Config {
 
 		ControllerEndpoint: "unix:///run/tarn/csi.sock",
 
-		SharedCertificates: true,
 		KMSKeyFile:         "/etc/tarn/kms.keys",
 		Events:             true,
 		Protocols:          volume.DefaultProtocols(),
 		Ephemeral:          Ephemeral{DefaultBytes: 1 << 30, MaxBytes: 10 << 30, MaxVolumes: 20},
 		KeyService:         KeyService{ConfigMap: "tarn-key-service", NodeAccount: "tarn-node", HostAccount: "tarn-controller"},
 		Directory:          defaultDirectory(),
-		Replication:        Replication{Port: DefaultReplicationPort, Standby: Standby{Interval: 5 * time.Minute}},
+		Replication:        Replication{Port: DefaultReplicationPort},
 		StateDir:           "/var/lib/tarn",
 		RunDir:             "/run/tarn",
 		OperationTimeout:   2 * time.Minute,
@@ -326,7 +323,10 @@ func (c *Config) Complete() error {
 	if err := c.checkZoneFromLabel(); err != nil {
 		return err
 	}
-	if err := c.deriveFromHosts(); err != nil {
+	if err := cmp.Or(c.deriveFromHosts(), c.checkReplacedSettings()); err != nil {
+		return err
+	}
+	if err := c.checkRouter(); err != nil {
 		return err
 	}
 	c.completeLocalOnly()
@@ -345,16 +345,13 @@ func (c *Config) Complete() error {
 	if err := c.checkEphemeral(); err != nil {
 		return err
 	}
-	if err := c.completeDirectory(); err != nil {
+	if err := c.checkDirectory(); err != nil {
 		return err
 	}
-	if err := c.completeReplication(); err != nil {
+	if err := c.checkReplication(); err != nil {
 		return err
 	}
 	if err := c.completeBackup(); err != nil {
-		return err
-	}
-	if err := c.checkRouting(); err != nil {
 		return err
 	}
 	return c.completeNode()

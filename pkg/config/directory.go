@@ -1,16 +1,16 @@
 package config
 
 import (
+	"maps"
 	"net"
 	"net/netip"
-	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/input"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // DefaultDirectoryPort is the port of a directory whose address is given without a port.
@@ -19,15 +19,14 @@ const DefaultDirectoryPort = 9806
 // Directory configures the directory, the service on a storage host that reports to nodes
 // where its pools are. Nodes use it to follow a pool that moves to another host.
 type Directory struct {
-	// Address is where a storage host serves its directory. An empty value disables the server.
+	// Address is where a storage host accepts other machines. The list of hosts sets its port.
 	Address string `yaml:"address"`
-	// Servers lists the directories of all storage hosts, as HOST:PORT. A node always subscribes to them.
-	Servers []string `yaml:"servers"`
-	// Pools lists the directories of each pool's hosts. A node subscribes to them while it uses the
-	// pool. Without Servers, the volumes of all other pools do not follow.
-	Pools map[string][]string `yaml:"pools"`
-	// CertDir holds the files ca.crt, tls.crt and tls.key.
-	CertDir string `yaml:"certDir"`
+	// Servers lists the directories of the hosts that share a pool with this host, as ADDRESS:PORT. It is empty
+	// if there is only this host, unless the process has a node service, which always subscribes to them.
+	Servers []string `yaml:"-"`
+	// Pools lists the directories of each pool's hosts, on a node. The node subscribes to them while it uses the
+	// pool. It does so even for a single host, so that no pod restarts when the pool gets a second.
+	Pools map[string][]string `yaml:"-"`
 	// RedirectPort is the loopback port on which a node redirects iSCSI logins.
 	RedirectPort uint16 `yaml:"redirectPort"`
 	// NFSNetwork and NFSNetwork6 are the ranges from which a node picks local addresses for its
@@ -37,10 +36,6 @@ type Directory struct {
 	// ISCSIOutage is how long I/O waits for an unreachable iSCSI target, for volumes that follow
 	// their pool. If Config.ISCSIOutage is longer, that value applies.
 	ISCSIOutage time.Duration `yaml:"iscsiOutage"`
-	// AllHosts lists the configured addresses of the movable pools, including those of other hosts.
-	AllHosts []string `yaml:"-"`
-	// FollowsAll makes a node follow even a pool with one host, so that no pod restarts when it gets a second.
-	FollowsAll bool `yaml:"-"`
 }
 
 // defaultDirectory returns the default settings. Port 860 is assigned to iSCSI. It is below
@@ -55,6 +50,21 @@ func (d Directory) NFSNetworks() (v4, v6 netip.Prefix) {
 	return netip.MustParsePrefix(d.NFSNetwork), netip.MustParsePrefix(d.NFSNetwork6)
 }
 
+// HostsOf returns the directories from which a node follows a pool, or none if it does not follow the pool.
+func (d Directory) HostsOf(pool string) []string {
+	if len(d.Servers) > 0 {
+		return d.Servers
+	}
+	return d.Pools[pool]
+}
+
+// Followed returns the directories to which a node can subscribe.
+func (d Directory) Followed() []string {
+	servers := slices.Concat(append(slices.Collect(maps.Values(d.Pools)), d.Servers)...)
+	slices.Sort(servers)
+	return slices.Compact(servers)
+}
+
 func (d *Directory) normalize() {
 	d.Address = input.Word(d.Address)
 	if _, isPort := input.Int(d.Address); isPort {
@@ -66,8 +76,6 @@ func (d *Directory) normalize() {
 	if port, ok := strings.CutPrefix(d.Address, "localhost:"); ok {
 		d.Address = "127.0.0.1:" + port
 	}
-	d.Servers = normalizeList(d.Servers, normalizeHostPort)
-	d.normalizePools()
 	d.NFSNetwork, d.NFSNetwork6 = input.Word(d.NFSNetwork), input.Word(d.NFSNetwork6)
 }
 
@@ -79,7 +87,7 @@ func normalizeHostPort(s string) string {
 		host, port = s, strconv.Itoa(DefaultDirectoryPort)
 	}
 	host = normalizeAddress(input.Word(host))
-	if number, ok := input.Int(port); ok && (host == "" || isIP(host) || isHostName(host)) {
+	if number, ok := input.Int(port); ok && (host == "" || isIP(host)) {
 		return net.JoinHostPort(host, strconv.FormatInt(number, 10))
 	}
 	return s
@@ -90,11 +98,6 @@ func isIP(host string) bool {
 	return err == nil && a.Zone() == ""
 }
 
-// isHostName reports whether host is a DNS name and not a mistyped address or a port.
-func isHostName(host string) bool {
-	return volume.ValidHostName(strings.TrimSuffix(host, ".")) && strings.Trim(host, "0123456789.") != ""
-}
-
 // hostOf returns the host of HOST:PORT. It returns false unless the port is valid.
 func hostOf(address string) (string, bool) {
 	host, port, err := net.SplitHostPort(address)
@@ -102,23 +105,12 @@ func hostOf(address string) (string, bool) {
 	return host, err == nil && portErr == nil && number > 0
 }
 
-func (c *Config) completeDirectory() error {
-	d := &c.Directory
+func (c *Config) checkDirectory() error {
+	d := c.Directory
 	if host, ok := hostOf(d.Address); d.Address != "" && (!ok || host != "" && !isIP(host)) {
-		return invalidSetting("directory.address", d.Address, "a port such as 9806, an IP address of this host, or ADDRESS:PORT")
-	}
-	if err := checkServers("directory.servers", d.Servers); err != nil {
-		return err
-	}
-	if err := c.checkDirectoryPools(); err != nil {
-		return err
-	}
-	if d.CertDir == "" {
-		d.CertDir = filepath.Join(c.StateDir, "certs", c.Role())
+		return invalidSetting("directory.address", d.Address, "an IP address of this host")
 	}
 	switch {
-	case !filepath.IsAbs(d.CertDir):
-		return invalidSetting("directory.certDir", d.CertDir, "an absolute path")
 	case d.RedirectPort == 0:
 		return invalidSetting("directory.redirectPort", "0", "a port from 1 to 65535, such as 860")
 	case !isLocalNetwork(d.NFSNetwork, 32):
@@ -127,15 +119,6 @@ func (c *Config) completeDirectory() error {
 		return invalidSetting("directory.nfsNetwork6", d.NFSNetwork6, "an unused IPv6 network of at least 256 addresses, such as "+localNetworkLike(d.NFSNetwork6, defaultDirectory().NFSNetwork6, 128))
 	}
 	return checkOutage("directory.iscsiOutage", d.ISCSIOutage)
-}
-
-func checkServers(setting string, servers []string) error {
-	for _, server := range servers {
-		if host, ok := hostOf(server); !ok || !isIP(host) && !isHostName(host) {
-			return invalidSetting(setting, server, "the address or name of a storage host with an optional port, such as 192.0.2.10:9806")
-		}
-	}
-	return nil
 }
 
 // isLocalNetwork reports whether s is valid as NFSNetwork (bits is 32) or NFSNetwork6 (bits is

@@ -55,10 +55,6 @@ func Bind(set *pflag.FlagSet) *Flags {
 	set.StringSliceVar(&f.addresses, "address", nil, "IP address of the storage host, on which it serves the pools given by --pool; repeatable")
 	set.StringVar(&f.chapMode, "chap", string(volume.CHAPDerived), "source of iSCSI passwords for the pools given by --pool: derived (from the master key), secrets or none")
 	set.StringSliceVar(&f.kms, "kms", nil, "KMS v2 plugin for encrypted volumes, as NAME=ENDPOINT (such as local=unix:///run/tarn/kms.sock); repeatable")
-	set.StringVar(&v.Directory.Address, "directory-address", "", "PORT or ADDRESS:PORT on which the storage host tells nodes where its pools are, such as 9806 (default: disabled)")
-	set.StringSliceVar(&v.Directory.Servers, "directory-server", nil, "HOST or HOST:PORT of a storage host to ask where its pools are; repeat for each host that a pool can move to")
-	set.StringVar(&v.Directory.CertDir, "directory-cert-dir", "", "location of ca.crt, tls.crt and tls.key (default: certs/host, certs/node or certs/router in the state directory)")
-	set.Uint16Var(&v.Routing.Port, "router-port", 0, "port on which the storage host accepts the calls of routers, such as 9802 (default: disabled)")
 	set.StringVar(&v.IQNPrefix, "iqn-prefix", v.IQNPrefix, "prefix of iSCSI names (default: iqn.2026-01.DRIVER-NAME)")
 	set.StringVar(&v.Instance, "instance", v.Instance, "name that distinguishes this Tarn installation from others (default: tarn)")
 	set.StringVar(&v.MasterKeyFile, "master-key-file", v.MasterKeyFile, "file of the CHAP master key (default: master.key in the state directory)")
@@ -139,10 +135,6 @@ func (f *Flags) overlay(c *Config) error {
 		"ephemeral-default-bytes":  func() { c.Ephemeral.DefaultBytes = v.Ephemeral.DefaultBytes },
 		"ephemeral-max-bytes":      func() { c.Ephemeral.MaxBytes = v.Ephemeral.MaxBytes },
 		"ephemeral-max-volumes":    func() { c.Ephemeral.MaxVolumes = v.Ephemeral.MaxVolumes },
-		"directory-address":        func() { c.Directory.Address = v.Directory.Address },
-		"directory-server":         func() { c.Directory.Servers = v.Directory.Servers },
-		"directory-cert-dir":       func() { c.Directory.CertDir = v.Directory.CertDir },
-		"router-port":              func() { c.Routing.Port = v.Routing.Port },
 		"iqn-prefix":               func() { c.IQNPrefix = v.IQNPrefix },
 		"instance":                 func() { c.Instance = v.Instance },
 		"master-key-file":          func() { c.MasterKeyFile = v.MasterKeyFile },

@@ -33,9 +33,6 @@ var given = map[string]struct{ args, field string }{
 	"local-only":               {"true", "LocalOnly"},
 	"tune-volumes":             {"true", "TuneVolumes"},
 	"iscsi-outage":             {"10m0s", "ISCSIOutage"},
-	"directory-address":        {":9806", "Directory.Address"},
-	"directory-server":         {"192.0.2.10:9806", "Directory.Servers"},
-	"directory-cert-dir":       {"/c", "Directory.CertDir"},
 	"volume-metrics-limit":     {"500", "VolumeMetricsLimit"},
 	"http-address":             {"127.0.0.1:9805", "HTTPAddress"},
 	"otlp-endpoint":            {"http://192.0.2.1:4317", "OTLPEndpoint"},
@@ -51,7 +48,6 @@ var given = map[string]struct{ args, field string }{
 	"ephemeral-max-volumes": {"3", "Ephemeral.MaxVolumes"},
 	"import-from":           {"tank/old", "ImportFrom"},
 	"retired-pool":          {"old", "RetiredPools"},
-	"router-port":           {"9802", "Routing.Port"},
 	"log-level":             {"debug", "LogLevel"}, "log-format": {"json", "LogFormat"}, "address": {"192.0.2.10", "PortalHints"},
 }
 
@@ -89,7 +85,7 @@ iscsiOutage: 7m
 defaultKeepDeleted: 2h
 trimInterval: 0
 tuneVolumes: false
-directory: {address: 1, servers: a, certDir: /file/c, redirectPort: 2, nfsNetwork: 10.0.0.0/8, nfsNetwork6: "fd00::/64", iscsiOutage: 3h}
+directory: {redirectPort: 2, nfsNetwork: 10.0.0.0/8, nfsNetwork6: "fd00::/64", iscsiOutage: 3h}
 logLevel: error
 logFormat: text
 controllerEndpoint: /run/other.sock
@@ -97,7 +93,6 @@ ephemeral: {pool: fast, defaultBytes: 1048576, maxBytes: 1073741824, maxVolumes:
 portalHints: [192.0.2.98]
 retiredPools: [file]
 importFrom: [file/]
-router: {port: 3}
 `
 
 func TestEveryFlagWinsOverTheFile(t *testing.T) {
@@ -165,9 +160,8 @@ func TestAFlagThatIsNotGivenLeavesTheFile(t *testing.T) {
 		ControllerEndpoint: "/run/other.sock", RetiredPools: []string{"file"}, ImportFrom: []string{"file"},
 		KeyService: KeyService{Port: 9, ConfigMap: "file", NodeAccount: "file", HostAccount: "file", Dir: "/file"},
 		HostName:   "file", CASecret: "file", KMSKeyFile: "/file",
-		Directory:   Directory{Address: ":1", Servers: []string{"a:9806"}, CertDir: "/file/c", RedirectPort: 2, NFSNetwork: "10.0.0.0/8", NFSNetwork6: "fd00::/64", ISCSIOutage: 3 * time.Hour},
+		Directory:   Directory{RedirectPort: 2, NFSNetwork: "10.0.0.0/8", NFSNetwork6: "fd00::/64", ISCSIOutage: 3 * time.Hour},
 		Replication: Default().Replication, DefaultKeepDeleted: 2 * time.Hour, CloseParents: true, Isolation: Default().Isolation,
-		Routing:   Routing{Port: 3},
 		Ephemeral: Ephemeral{Pool: "fast", DefaultBytes: 1 << 20, MaxBytes: 1 << 30, MaxVolumes: 9},
 		LogLevel:  "error", LogFormat: "text", HTTPAddress: "192.0.2.10:9805", OTLPEndpoint: "https://collector.example:4317",
 	}

@@ -33,8 +33,6 @@ func (c *Config) normalize() {
 	}
 	c.Hosts.normalize()
 	c.Directory.normalize()
-	c.Replication.normalize()
-	c.Routing.normalize()
 	c.Protocols = NormalizeProtocols(c.Protocols)
 	c.NodeAddresses = normalizeList(c.NodeAddresses, normalizeAddress)
 	c.PortalHints = normalizeList(c.PortalHints, normalizeAddress)
@@ -111,7 +109,6 @@ func (c *Config) paths() []pathSetting {
 	list := []pathSetting{
 		{"endpoint", &c.Endpoint}, {"controllerEndpoint", &c.ControllerEndpoint}, {"stateDir", &c.StateDir}, {"runDir", &c.RunDir},
 		{"masterKeyFile", &c.MasterKeyFile}, {"nodeKeyFile", &c.NodeKeyFile}, {"hostRoot", &c.HostRoot},
-		{"directory.certDir", &c.Directory.CertDir},
 	}
 	for i := range c.Pools {
 		list = append(list, pathSetting{"pools.parent", &c.Pools[i].Parent})

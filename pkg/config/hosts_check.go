@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/input"
+	"github.com/tarn-csi/tarn/pkg/config/label"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -25,6 +27,10 @@ func (l Hosts) normalize() {
 			p := &h.Pools[j]
 			p.Name, p.Parent = strings.TrimSpace(p.Name), normalizeDataset(p.Parent)
 			p.Addresses, p.CHAP = normalizeList(p.Addresses, normalizeAddress), volume.CHAPMode(input.Word(string(p.CHAP)))
+			p.Zone = strings.TrimSpace(p.Zone)
+			for key, value := range p.Labels {
+				p.Labels[key] = strings.TrimSpace(value)
+			}
 		}
 	}
 }
@@ -92,12 +98,17 @@ func (c *Config) checkHostPool(h Host, p HostPool) error {
 		return fmt.Errorf("pools.name is %q, which is retired: remove the pool from hosts or from retiredPools", p.Name)
 	case p.StandbyEvery != 0 && len(c.Hosts.Of(p.Name)) < 2:
 		return fmt.Errorf("pool %q has pools.standbyEvery, but no other host: list the pool under the host that has it too", p.Name)
-	case p.StandbyEvery != 0 && c.Hosts.replicates(h):
-		if err := checkStandbyInterval("pools.standbyEvery", p.StandbyEvery); err != nil {
-			return err
+	case p.StandbyEvery != 0 && c.Hosts.replicates(h) && (p.StandbyEvery < 10*time.Second || p.StandbyEvery > 7*24*time.Hour):
+		return invalidSetting("pools.standbyEvery", p.StandbyEvery.String(), "from 10s to 7d")
+	case p.Zone != "" && !segment.MatchString(p.Zone):
+		return invalidSetting("pools.zone", p.Zone, "a value of the nodes' label "+volume.ZoneKey)
+	}
+	for key, value := range p.Labels {
+		if !label.Valid(key) || !label.Valid(value) {
+			return invalidSetting("pools.labels", key+": "+value, "a key and a value of "+label.Form)
 		}
 	}
-	return Hosts{{Pools: []HostPool{p}}}.routing().Pools[0].checkPlacement("pools")
+	return nil
 }
 
 // checkHostRelations compares an entry with the others.

@@ -13,7 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
-// deriveFromHosts turns Hosts into the settings that an installation without that list writes by hand. It is idempotent.
+// deriveFromHosts sets the pools and the peers of this machine from Hosts. It is idempotent.
 func (c *Config) deriveFromHosts() (err error) {
 	if len(c.Hosts) == 0 {
 		return nil
@@ -53,13 +53,12 @@ func (l Hosts) routing() (r Routing) {
 			maps.Copy(routed.Labels, p.Labels)
 		}
 	}
-	r.normalize()
 	return r
 }
 
 func (c *Config) deriveNode() error {
 	d := &c.Directory
-	d.Servers, d.Pools, d.FollowsAll = nil, map[string][]string{}, true
+	d.Pools = map[string][]string{}
 	for _, p := range c.Hosts.routing().Pools {
 		d.Pools[p.Name] = p.Hosts
 	}
@@ -132,8 +131,6 @@ func (c *Config) deriveReplication(h Host) error {
 			standby, standbyName = Standby{address, append(standby.Pools, p.Name), p.StandbyEvery}, other.Name
 		}
 	}
-	if standby.Host != "" {
-		r.Standby, c.Origin.LacksStandbyHost = standby, false
-	}
+	r.Standby = standby
 	return nil
 }

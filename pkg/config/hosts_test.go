@@ -36,8 +36,8 @@ func TestEachHostDerivesItsSettingsFromTheList(t *testing.T) {
 	for own, want := range map[string]string{
 		"a": "[{tank tank/csi [192.0.2.10] 3260 derived 0 false}] :9806" + peers,
 		"b": "[{tank big/csi [2001:db8::11] 3260 derived 0 false} {vault vault/csi [2001:db8::11] 3260 none 0 false}] :7000" + peers,
-		"c": "[{safe safe/csi [192.0.2.12] 3260 derived 0 false}] :9806 [192.0.2.12:9806 192.0.2.13:9806] [] { [] 5m0s}",
-		"e\npools: [{name: far, parent: old/k8s, addresses: 192.0.2.1}]": "[{far old/k8s [192.0.2.1] 3260 derived 0 false}] :9806 [] [] { [] 5m0s}",
+		"c": "[{safe safe/csi [192.0.2.12] 3260 derived 0 false}] :9806 [192.0.2.12:9806 192.0.2.13:9806] [] { [] 0s}",
+		"e\npools: [{name: far, parent: old/k8s, addresses: 192.0.2.1}]": "[{far old/k8s [192.0.2.1] 3260 derived 0 false}] :9806 [] [] { [] 0s}",
 	} {
 		if got := hostView(completed(t, fiveHosts+"mode: controller\nhostName: "+own)); got != want {
 			t.Errorf("host %s has\n%s, want\n%s", own, got, want)
@@ -47,7 +47,7 @@ func TestEachHostDerivesItsSettingsFromTheList(t *testing.T) {
 
 func TestNodesAndRoutersDeriveTheirPeersFromTheList(t *testing.T) {
 	node := completed(t, fiveHosts+"mode: node\nnodeName: n\nnodeNetworks: 192.0.2.0/24")
-	if got := fmt.Sprint(node.PortalHints, node.Directory.MovablePools()["far"]); got != "[192.0.2.10 192.0.2.12 192.0.2.13] [198.51.100.1:9806]" {
+	if got := fmt.Sprint(node.PortalHints, node.Directory.Pools["far"]); got != "[192.0.2.10 192.0.2.12 192.0.2.13] [198.51.100.1:9806]" {
 		t.Errorf("the node has %s", got)
 	}
 	pools := completed(t, fiveHosts+"mode: router").Routing.Pools

@@ -11,8 +11,14 @@ import (
 )
 
 // HasMovablePools reports whether this process serves pools that can move to another host.
-// This is true for a controller that has a directory address.
-func (c Config) HasMovablePools() bool { return c.HasPools() && c.Directory.Address != "" }
+// This is true for each host in the list of hosts. Such a host serves a directory, and accepts routers.
+func (c Config) HasMovablePools() bool { return c.HasPools() && len(c.Hosts) > 0 }
+
+// OtherHosts returns the directories of the other hosts that could serve this host's pools.
+func (c Config) OtherHosts() []string {
+	own, _ := c.Hosts.Find(c.HostName)
+	return slices.DeleteFunc(slices.Clone(c.Directory.Servers), func(server string) bool { return server == own.Directory() })
+}
 
 // A router reads these keys of Identity.
 const (
@@ -61,8 +67,8 @@ func (c Config) DirectoryServers() []string {
 	return []string{net.JoinHostPort(host, port)}
 }
 
-// keepOwnAddresses removes the addresses of other hosts from each movable pool, so that all
-// hosts can share one configuration. If none of a pool's addresses belongs to this host, for
+// keepOwnAddresses removes the addresses of other hosts from each movable pool, because the setting
+// pools can name those of all hosts. If none of a pool's addresses belongs to this host, for
 // example behind NAT, the pool keeps all of them.
 func (c *Config) keepOwnAddresses(interfaces func() ([]net.Addr, error)) error {
 	if !c.HasMovablePools() {
@@ -74,11 +80,6 @@ func (c *Config) keepOwnAddresses(interfaces func() ([]net.Addr, error)) error {
 	}
 	isForeign := func(address string) bool { return !hasAddress(own, address) }
 	for i, p := range c.Pools {
-		for _, a := range p.Addresses {
-			if !slices.Contains(c.Directory.AllHosts, a) {
-				c.Directory.AllHosts = append(c.Directory.AllHosts, a)
-			}
-		}
 		kept := slices.DeleteFunc(slices.Clone(p.Addresses), isForeign)
 		if len(kept) == 0 || c.HasListedPaths(p) {
 			continue

@@ -6,17 +6,17 @@ import (
 	"testing"
 )
 
-func TestHostsOfAPoolShareOneConfiguration(t *testing.T) {
+func TestAListedHostKeepsOnlyItsOwnAddresses(t *testing.T) {
 	for _, row := range []struct{ directory, own, want string }{
 		{":9806", "192.0.2.11", "[192.0.2.11] [127.0.0.1:9806]"},
 		{"10.0.0.1:9806", "10.0.0.1", "[192.0.2.10 192.0.2.11] [10.0.0.1:9806]"},
 		{"", "192.0.2.11", "[192.0.2.10 192.0.2.11] []"},
 	} {
 		c := Config{Directory: Directory{Address: row.directory}, Pools: []Pool{{Addresses: []string{"192.0.2.10", "192.0.2.11"}}}}
-		err := c.keepOwnAddresses(func() ([]net.Addr, error) { return []net.Addr{&net.IPNet{IP: net.ParseIP(row.own)}}, nil })
-		if c.HasMovablePools() && len(c.Directory.AllHosts) != 2 {
-			t.Errorf("%+v: all hosts are %v", row, c.Directory.AllHosts)
+		if row.directory != "" {
+			c.Hosts = Hosts{{Name: "a"}}
 		}
+		err := c.keepOwnAddresses(func() ([]net.Addr, error) { return []net.Addr{&net.IPNet{IP: net.ParseIP(row.own)}}, nil })
 		if got := fmt.Sprint(c.Pools[0].Addresses, c.DirectoryServers()); got != row.want || err != nil {
 			t.Errorf("%+v: got %s, %v", row, got, err)
 		}
@@ -31,9 +31,9 @@ func TestAPathWithoutItsAddressIsKeptOrReported(t *testing.T) {
 		own                 []Pool
 		addresses, warnings int
 	}{
-		"the list":               {listed, nil, 2, 0},
-		"a shared configuration": {nil, []Pool{{Name: "tank", Addresses: links, Multipath: true}}, 1, 1},
-		"an overridden list":     {listed, []Pool{{Name: "tank", Addresses: links}}, 1, 1},
+		"the list":            {listed, nil, 2, 0},
+		"paths only in pools": {Hosts{{Name: "a", Address: links[0], Pools: []HostPool{{Name: "tank"}}}}, []Pool{{Name: "tank", Addresses: links, Multipath: true}}, 1, 1},
+		"an overridden list":  {listed, []Pool{{Name: "tank", Addresses: links}}, 1, 1},
 	} {
 		c := Config{Directory: Directory{Address: ":9806"}, HostName: "a", Hosts: row.hosts, Pools: row.own}
 		if err := c.deriveFromHosts(); err != nil {

@@ -14,7 +14,7 @@ const defaultOutage = time.Hour
 // unreachable storage host. It returns false if the process attaches none.
 func (c *Config) NodeISCSIOutage() (time.Duration, bool) {
 	outage := c.ISCSIOutage
-	if len(c.Directory.Servers) > 0 || c.Directory.FollowsAll {
+	if len(c.Directory.Followed()) > 0 {
 		outage = max(outage, c.Directory.ISCSIOutage)
 	}
 	return outage, c.HasNode() && !c.LocalOnly && slices.ContainsFunc(volume.Disk.Protocols(), c.Serves)

@@ -54,8 +54,7 @@ func (c *Config) parse(path, text string) error {
 	if err := r.document(text, c); err != nil {
 		return fault.New(fault.Invalid, "%s: %w", path, err)
 	}
-	has := func(key string) bool { return slices.Contains(r.keys, "replication.standby."+key) }
-	c.Origin.LacksStandbyHost = (has("interval") || has("pools")) && !has("host")
+	c.Origin.Replaced = r.replaced
 	c.Origin.ListsHosts = slices.Contains(r.keys, "hosts.name")
 	c.normalize()
 	return nil
@@ -128,6 +127,9 @@ type reader struct {
 	values int
 	// keys lists the paths of the settings that the file names.
 	keys []string
+	// isConfig is true for a Config, and replaced then lists the keys that skipReplaced has recorded.
+	isConfig bool
+	replaced []string
 }
 
 func (r *reader) document(text string, to any) error {
@@ -135,6 +137,7 @@ func (r *reader) document(text string, to any) error {
 	if err != nil || root == nil {
 		return err
 	}
+	_, r.isConfig = to.(*Config)
 	return r.value("", root, reflect.ValueOf(to).Elem())
 }
 
@@ -173,9 +176,14 @@ func (r *reader) mapping(key string, n *yaml.Node, to reflect.Value) error {
 	for _, name := range slices.Sorted(maps.Keys(entries)) {
 		entry, path := entries[name], strings.TrimPrefix(key+"."+volume.Printable(name), ".")
 		field, known := fields[name]
-		if to.Kind() == reflect.Map {
+		switch {
+		case to.Kind() == reflect.Map:
 			field = reflect.New(to.Type().Elem()).Elem()
-		} else if !known {
+		case r.isConfig && r.skipReplaced(path, &entry):
+			continue
+		case r.isConfig && slices.Contains(replacedSections, path):
+			field = reflect.ValueOf(&struct{}{}).Elem()
+		case !known:
 			return fmt.Errorf("line %d: setting %q is unknown: %s", keyLine(n, name), path, suggest(name, names))
 		}
 		if err := r.value(path, &entry, field); err != nil {
@@ -210,6 +218,9 @@ func keyLine(mapping *yaml.Node, key string) int {
 }
 
 func suggest(key string, known []string) string {
+	if len(known) == 0 {
+		return "remove its section"
+	}
 	if nearest := input.Nearest(key, known); nearest != "" {
 		return "use " + nearest
 	}

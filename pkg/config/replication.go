@@ -1,80 +1,45 @@
 package config
 
 import (
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
-
-	"github.com/tarn-csi/tarn/pkg/base/fault"
-	"github.com/tarn-csi/tarn/pkg/base/input"
-	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
 // DefaultReplicationPort is the port on which a host receives pools.
 const DefaultReplicationPort = 9803
 
-// Replication configures the copying of pools between storage hosts. All hosts can have the same values.
+// Replication configures the copying of pools between storage hosts. Hosts and Standby derive from the list of hosts.
 type Replication struct {
 	// Hosts lists the IP addresses of the hosts that may send and receive pools. If it is empty, replication is off.
-	Hosts []string `yaml:"hosts"`
+	Hosts []string `yaml:"-"`
 	Port  uint16   `yaml:"port"`
 	// BandwidthBytes limits the bytes per second that this host sends. Zero means no limit.
 	BandwidthBytes int64   `yaml:"bandwidthBytes"`
-	Standby        Standby `yaml:"standby"`
+	Standby        Standby `yaml:"-"`
 }
 
-// Standby configures a standing copy.
+// Standby describes a standing copy. Host gets a copy of each of Pools that is active on another host.
 type Standby struct {
-	// Host gets a copy of each pool that is active on this host. If Pools is set, it gets only those.
-	Host     string        `yaml:"host"`
-	Pools    []string      `yaml:"pools"`
-	Interval time.Duration `yaml:"interval"`
+	Host     string
+	Pools    []string
+	Interval time.Duration
 }
 
 // minBandwidthBytes catches a number whose unit was forgotten.
 const minBandwidthBytes = 64 << 10
 
-func (r *Replication) normalize() {
-	r.Hosts, r.Standby.Pools = normalizeList(r.Hosts, normalizeAddress), normalizeList(r.Standby.Pools, input.Word)
-	r.Standby.Host = normalizeAddress(strings.TrimSpace(r.Standby.Host))
-}
-
 // Replicates reports whether this process sends or receives pools.
 func (c Config) Replicates() bool { return c.HasPools() && len(c.Replication.Hosts) > 0 }
 
-func (c *Config) completeReplication() error {
-	r := &c.Replication
-	if host := r.Standby.Host; host != "" && !slices.Contains(r.Hosts, host) {
-		r.Hosts = append(r.Hosts, host)
-	}
-	for _, host := range r.Hosts {
-		if _, err := volume.ParseAddress(host); err != nil {
-			return fmt.Errorf("replication.hosts, replication.standby.host: %w: %s", err, addressAdvice)
-		}
-	}
-	for _, name := range r.Standby.Pools {
-		if c.HasPools() && !slices.ContainsFunc(c.Pools, func(p Pool) bool { return p.Name == name }) {
-			return invalidSetting("replication.standby.pools", name, "the name of a configured pool")
-		}
-	}
-	switch {
+func (c *Config) checkReplication() error {
+	switch r := c.Replication; {
 	case r.Port == 0:
 		return invalidSetting("replication.port", "0", "a port from 1 to 65535, such as 9803")
 	case r.BandwidthBytes != 0 && r.BandwidthBytes < minBandwidthBytes:
 		return invalidSetting("replication.bandwidthBytes", strconv.FormatInt(r.BandwidthBytes, 10), "at least 64Ki per second, such as 50Mi, or 0 for no limit")
-	case c.Replicates() && !c.HasMovablePools():
-		return fault.New(fault.Invalid, "replication needs the directory, through which nodes find the active copy: set directory.address")
-	}
-	return checkStandbyInterval("replication.standby.interval", r.Standby.Interval)
-}
-
-func checkStandbyInterval(setting string, d time.Duration) error {
-	if d < 10*time.Second || d > 7*24*time.Hour {
-		return invalidSetting(setting, d.String(), "from 10s to 7d")
 	}
 	return nil
 }
@@ -108,5 +73,5 @@ func (r Replication) IsStandbyHost(pool string, own []netip.Addr) bool {
 }
 
 func (s Standby) isAt(pool string, host netip.Addr) bool {
-	return host.String() == s.Host && (len(s.Pools) == 0 || slices.Contains(s.Pools, pool))
+	return host.String() == s.Host && slices.Contains(s.Pools, pool)
 }

@@ -9,20 +9,17 @@ import (
 
 func TestRouterSettings(t *testing.T) {
 	const own = "pools: [{name: a, parent: a/csi, addresses: [192.0.2.1]}]"
-	router := func(pools string) string { return "mode: router\nrouter: {pools: [" + pools + "]}\n" }
+	router := func(pools string) string {
+		return "mode: router\nhosts: [{name: h, address: '2001:DB8::1', pools: [" + pools + "]}]\n"
+	}
 	for text, want := range map[string]string{
-		router(`{name: " a", hosts: "h, 2001:db8::1", zone: "z ", labels: {rack: 7, fast: yes}, cordoned: yes}`): "{a [h:9806 [2001:db8::1]:9806] map[fast:yes rack:7] z true}",
+		router(`{name: " a", zone: "z ", labels: {rack: 7, fast: " yes"}, cordoned: yes}`): "{a [[2001:db8::1]:9806] map[fast:yes rack:7] z true}",
 
-		router(""):                                             "router.pools is empty",
-		router("{name: a}"):                                    `hosts of "a" is empty`,
-		router("{name: a/b, hosts: [h]}"):                      "router.pools.name",
-		router("{name: a, hosts: ['h:x']}"):                    "router.pools.hosts",
-		router("{name: a, hosts: [h], zone: a b}"):             "router.pools.zone",
-		router("{name: a, hosts: [h], labels: {k: 'a,b'}}"):    "router.pools.labels",
-		router("{name: a, hosts: [h]}, {name: a, hosts: [i]}"): "given twice",
-		router("{name: a, hosts: [h]}") + "retiredPools: [a]":  "both configured and retired",
-		router("{name: a, hosts: [h]}") + own:                  "no pools of its own",
-		"mode: controller\nrouter: {port: 9802}\n" + own:       "set directory.address",
+		"mode: router":                            "needs the list of hosts",
+		router("{name: a, zone: a b}"):            "pools.zone",
+		router("{name: a, labels: {k: 'a,b'}}"):   "pools.labels",
+		router("{name: a}") + "retiredPools: [a]": "is retired",
+		router("{name: a}") + own:                 "no pools of its own",
 	} {
 		c := Default()
 		err := cmp.Or(c.Parse("test", text), c.Complete())

@@ -13,7 +13,7 @@ import (
 const samples = "../../deploy/samples"
 
 func TestEverySampleLoads(t *testing.T) {
-	modes := map[string]string{"single": All, "two-pools": All, "appliance": Controller, "hosts": Controller, "node": Node, "router": Router}
+	modes := map[string]string{"single": All, "two-pools": All, "appliance": Controller, "hosts": Controller, "node": Node}
 	files, err := filepath.Glob(samples + "/*.yaml")
 	if err != nil || len(files) != len(modes) {
 		t.Fatalf("found %q, %v", files, err)

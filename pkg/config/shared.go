@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -46,8 +45,8 @@ func (c Config) sharedText(hosts Hosts, hostName, nodeName string) (string, erro
 	return Encode(map[string]any{
 		"driverName": c.DriverName, "instance": c.Instance, "iqnPrefix": c.IQNPrefix, "protocols": c.Protocols,
 		"nodeNetworks": c.NodeNetworks, "retiredPools": c.RetiredPools, "replication": map[string]any{"port": c.Replication.Port},
-		"sharedCertificates": strconv.FormatBool(c.SharedCertificates), "hosts": hosts, "hostName": hostName, "nodeName": nodeName,
-		"nvmeAuthentication": c.NVMeAuthentication,
+		"hosts": hosts, "hostName": hostName, "nodeName": nodeName, "nvmeAuthentication": c.NVMeAuthentication,
+		"sharedCertificates": "false", // without this line, a machine of 0.6.0 would accept its old certificates again
 	})
 }
 

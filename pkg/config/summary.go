@@ -18,10 +18,10 @@ type Origin struct {
 	// Explicit lists the keys whose values differ from the defaults. Flags lists those that a flag
 	// or its variable has changed.
 	Explicit, Flags []string
-	// LacksStandbyHost is true if the file has replication.standby without the key host. An empty host is deliberate.
-	LacksStandbyHost bool
 	// ListsHosts is true if Config.Hosts is from the file itself, and not from its shared settings.
 	ListsHosts bool
+	// Replaced lists the settings in the file that the list of hosts has replaced.
+	Replaced []string
 }
 
 // Summary identifies the settings of a process without their values. A daemon sends it to
@@ -74,7 +74,7 @@ func (s Summary) SharesFile(daemon Summary) bool {
 	return s.File != "" && s.File == daemon.File && !s.Settings["endpoint"].Flag && s.Settings["mode"].Digest == daemon.Settings["mode"].Digest
 }
 
-// digests returns a digest of each setting, by a key such as "directory.servers". Pools and KMS
+// digests returns a digest of each setting, by a key such as "directory.address". Pools and KMS
 // plugins are keyed by their names, as in "kms[local]".
 func (c *Config) digests() map[string]string {
 	digests := map[string]string{}

@@ -54,15 +54,14 @@ func TestDifferencesFromTheDaemon(t *testing.T) {
 }
 
 func TestNodeISCSIOutage(t *testing.T) {
+	const node = "mode: node\nhosts: [{name: a, address: 192.0.2.10, pools: [{name: tank}]}]\n"
 	for text, want := range map[string]time.Duration{
 		"":                             time.Hour,
 		"iscsiOutage: 30m":             30 * time.Minute,
 		"protocols: nfs":               0,
 		"directory: {iscsiOutage: 2h}": time.Hour,
-		"iscsiOutage: 2m\ndirectory: {servers: 192.0.2.10}":                  time.Hour,
-		"iscsiOutage: 2m\ndirectory: {servers: 192.0.2.10, iscsiOutage: 1m}": 2 * time.Minute,
-
-		"mode: node\nhosts: [{name: a, address: 192.0.2.10, pools: [{name: tank}]}]": time.Hour,
+		node + "iscsiOutage: 2m":       time.Hour,
+		node + "iscsiOutage: 2m\ndirectory: {iscsiOutage: 1m}": 2 * time.Minute,
 	} {
 		c, err := loadText(t, text)
 		if got, applies := c.NodeISCSIOutage(); err != nil || applies != (want > 0) || applies && got != want {

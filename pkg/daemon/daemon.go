@@ -60,16 +60,16 @@ func NewLog(c config.Config, to io.Writer) (*logrus.Logger, error) {
 
 // daemon holds what the steps of Run share.
 type daemon struct {
-	cfg      config.Config
-	log      *logrus.Logger
-	logTail  *logtail.Tail
-	keys     keys
-	tlsFiles *certs.Source
-	member   membership
-	mon      *monitor
-	tracer   *trace.Tracer
-	runner   *run.Runner
-	identity *csi.Identity
+	cfg       config.Config
+	log       *logrus.Logger
+	logTail   *logtail.Tail
+	keys      keys
+	tlsSource *certs.Source
+	member    membership
+	mon       *monitor
+	tracer    *trace.Tracer
+	runner    *run.Runner
+	identity  *csi.Identity
 	// volumes, backups and node are nil if the mode lacks their service.
 	volumes *controller.Service
 	backups *backup.Service
@@ -114,12 +114,9 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 	if err != nil {
 		return err
 	}
-	tlsFiles, id, err := assemble.Identity(c, log)
+	tlsSource, id, err := assemble.Identity(c)
 	if err != nil {
 		return err
-	}
-	if tlsFiles != nil {
-		defer tlsFiles.Close() //nolint:errcheck // nothing was written
 	}
 	if err := keys.openFetcher(c, log); err != nil {
 		return err
@@ -160,7 +157,7 @@ func Run(ctx context.Context, c config.Config, log *logrus.Logger) error {
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	d := &daemon{
-		cfg: c, log: log, logTail: logTail, keys: keys, tlsFiles: tlsFiles, mon: mon, tracer: tracer, runner: runner, stop: stop,
+		cfg: c, log: log, logTail: logTail, keys: keys, tlsSource: tlsSource, mon: mon, tracer: tracer, runner: runner, stop: stop,
 		cluster: k8s, mayServe: make(chan struct{}), backupCheck: backupCheck, member: member,
 		identity: &csi.Identity{Name: c.DriverName, Version: version.Version, Topology: len(c.Topology) > 0, Ready: func() error { return nil }},
 	}
@@ -217,9 +214,7 @@ func (d *daemon) startController(background context.Context) error {
 	}
 	d.volumes = volumes
 	d.keepCloningOff(background)
-	if err := d.watchUpgrades(background); err != nil {
-		return err
-	}
+	d.watchUpgrades(background)
 	d.announceController()
 	d.identity.Ready = volumes.Ready
 	if err := d.mon.addController(background, d.cfg, volumes, d.runner); err != nil {
@@ -270,7 +265,7 @@ func (d *daemon) startNode(background context.Context) error {
 	d.announceNode(n.ID())
 	health := newHealth(n.Readiness(d.grants().HasController).Check, d.log)
 	d.mon.addNode(n, health)
-	pools.start(background, &d.work, n, d.tlsFiles, d.mon)
+	pools.start(background, &d.work, n, d.tlsSource, d.mon)
 	d.work.Go(func() error { health.run(background); return nil })
 	d.work.Go(func() error { n.Sweeper().Run(background); return nil })
 	d.work.Go(func() error { n.PathKeeper().Run(background); return nil })
@@ -300,7 +295,7 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	if err != nil {
 		return err
 	}
-	hosted, err := listenDirectory(c, volumes, d.tlsFiles, log)
+	hosted, err := listenDirectory(c, volumes, d.tlsSource, log)
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
@@ -318,7 +313,6 @@ func (d *daemon) serve(ctx, background context.Context, httpListener net.Listene
 	d.startMembership(background, hosted)
 	listener = d.yieldWhenRemoved(background, listener)
 	if hosted != nil {
-		hosted.sidecars.Listener, listener = listener, &hosted.sidecars
 		mon.sources.DirectoryServer = hosted.answer
 		d.watchFailover(background, hosted)
 		d.work.Go(func() error { return hosted.run(background) })

@@ -39,17 +39,14 @@ const (
 // hostDirectory runs this storage host's directory, the service that reports the state and
 // addresses of the host's pools to the nodes.
 type hostDirectory struct {
-	server   *server.Server
-	listener net.Listener
-	tlsFiles *certs.Source
-	volumes  *controller.Service
-	host     string
-	config   config.Config
-	late     lateAddresses
-	log      logrus.FieldLogger
-	// sidecars wraps the listener of the CSI socket, so that run can disconnect the CSI sidecars
-	// when the host loses its last pool.
-	sidecars dismissingListener
+	server    *server.Server
+	listener  net.Listener
+	tlsSource *certs.Source
+	volumes   *controller.Service
+	host      string
+	config    config.Config
+	late      lateAddresses
+	log       logrus.FieldLogger
 
 	// mu serializes the calls of publish, so that older reports cannot overwrite newer ones.
 	mu      sync.Mutex
@@ -61,8 +58,8 @@ type hostDirectory struct {
 	leaving map[string]int
 }
 
-// listenDirectory opens the port of the directory. It returns nil if the directory is off.
-func listenDirectory(c config.Config, volumes *controller.Service, tlsFiles *certs.Source, log *logrus.Logger) (*hostDirectory, error) {
+// listenDirectory opens the port of the directory. It returns nil without a list of hosts.
+func listenDirectory(c config.Config, volumes *controller.Service, tlsSource *certs.Source, log *logrus.Logger) (*hostDirectory, error) {
 	if !c.HasMovablePools() {
 		return nil, nil
 	}
@@ -70,13 +67,13 @@ func listenDirectory(c config.Config, volumes *controller.Service, tlsFiles *cer
 	if err != nil {
 		return nil, err
 	}
-	d := &hostDirectory{server: server.New(log), tlsFiles: tlsFiles, volumes: volumes, host: host, config: c, log: log, leaving: map[string]int{}}
+	d := &hostDirectory{server: server.New(log), tlsSource: tlsSource, volumes: volumes, host: host, config: c, log: log, leaving: map[string]int{}}
 	d.server.VisibleZpools, d.server.HasEnded = d.visibleZpools, volumes.Publisher().HasEnded
 	if d.late, err = newLateAddresses(c, check.InterfaceAddresses); err != nil {
 		return nil, err
 	}
 	if d.listener, err = net.Listen("tcp", c.Directory.Address); err != nil {
-		return nil, fmt.Errorf("cannot listen on --directory-address: %w", err)
+		return nil, fmt.Errorf("cannot serve the directory: %w", err)
 	}
 	return d, nil
 }
@@ -91,12 +88,11 @@ func (d *hostDirectory) run(ctx context.Context) error {
 			if err := d.publish(ctx); once.IsNewError("publish", err) {
 				d.log.WithError(err).Error("cannot update the directory")
 			}
-			d.sidecars.update(d.volumes.Ready() == nil, d.volumes.Mover().Standby())
 			return true
 		})
 	})
 	d.log.WithField("address", d.listener.Addr().String()).Info("serving the directory")
-	err := d.server.Serve(ctx, d.listener, d.tlsFiles.Server())
+	err := d.server.Serve(ctx, d.listener, d.tlsSource.Server())
 	if err != nil {
 		d.log.WithError(err).Error("the directory stopped; nodes keep the last addresses")
 	}

@@ -30,7 +30,7 @@ func (d *daemon) watchFailover(background context.Context, hosted *hostDirectory
 		KMS: d.volumes.Keys().KMSStatus, LookPath: exec.LookPath, CheckCache: writecache.Check, SectorBytes: fitness.SectorBytes,
 		BackupTargets: d.cfg.Backup.Names(), BackupObstacle: func(ctx context.Context) string { return d.backupCheck.Obstacle(ctx, d.runner) },
 		LastVerified: func(ctx context.Context, pool string) (verify.Record, error) { return verify.Last(ctx, d.runner, pool) },
-		Survey:       fitness.Surveyor{Root: os.DirFS("/"), Pacemaker: pacemaker.Client{Runner: d.runner}, Directories: fitness.Pair{Directory: d.cfg.Directory, Certs: d.tlsFiles}.Query}.Read,
+		Survey:       fitness.Surveyor{Root: os.DirFS("/"), Pacemaker: pacemaker.Client{Runner: d.runner}, Directories: fitness.Pair{Directory: d.cfg.Directory, Certs: d.tlsSource}.Query}.Read,
 	}
 	w.Start(background)
 	d.mon.sources.Failover, hosted.server.Fitness = w.State, w.Report

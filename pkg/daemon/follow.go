@@ -54,14 +54,14 @@ func newFollowing(c config.Config, n *node.Config) *following {
 	if len(c.Directory.Servers) > 0 {
 		n.Directory = f.table
 	} else if len(f.servers) > 0 {
-		f.onDemand = subscribe.New(c.Directory.MovablePools(), f.table, f.log)
+		f.onDemand = subscribe.New(c.Directory.Pools, f.table, f.log)
 		n.Directory = f.onDemand
 	}
 	return f
 }
 
 // start subscribes to the directories. The work ends with ctx.
-func (f *following) start(ctx context.Context, work *errgroup.Group, n *node.Service, tlsFiles *certs.Source, mon *monitor) {
+func (f *following) start(ctx context.Context, work *errgroup.Group, n *node.Service, tlsSource *certs.Source, mon *monitor) {
 	if f == nil {
 		return
 	}
@@ -72,7 +72,7 @@ func (f *following) start(ctx context.Context, work *errgroup.Group, n *node.Ser
 		return
 	}
 	f.table.IsStaged = n.IsStaged
-	all := subscriber.Options{Servers: f.servers, TLS: tlsFiles.Client, Node: f.nodeName, Log: f.log}
+	all := subscriber.Options{Servers: f.servers, TLS: tlsSource.Client, Node: f.nodeName, Log: f.log}
 	if f.onDemand == nil {
 		mon.sources.Locations = f.table.Locations
 		work.Go(func() error { f.follow(ctx, n, follow.AllPools, all, func() {}); return nil })

@@ -16,12 +16,12 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
 	"github.com/tarn-csi/tarn/pkg/datapath/attach"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/fake/fakeca"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 	"github.com/tarn-csi/tarn/test/poll"
 )
@@ -51,10 +51,8 @@ func newFollowingNode(t *testing.T) *followingNode {
 	c := config.Default()
 	c.Mode, c.NodeName, c.StateDir, c.RunDir = config.Node, "w", t.TempDir(), t.TempDir()
 	c.Directory.Servers = []string{l.Addr().String()}
-	f.check(errors.Join(c.Complete(), certs.Create(c.StateDir+"/certs", nil)))
-	hostFiles, hostErr := certs.Open(c.StateDir+"/certs/host", log)
-	nodeFiles, nodeErr := assemble.Certs(c, log)
-	f.check(errors.Join(hostErr, nodeErr))
+	f.check(c.Complete())
+	ca := fakeca.New(t)
 
 	cfg := node.Config{
 		NodeID: volume.NodeID{Name: "w"}, StateDir: c.StateDir + "/node", Log: log, Mounter: kernel, Filesystems: kernel, Host: fakeNodeHost{kernel},
@@ -68,11 +66,11 @@ func newFollowingNode(t *testing.T) *followingNode {
 	var work errgroup.Group
 	t.Cleanup(func() {
 		cancel()
-		f.check(errors.Join(work.Wait(), hostFiles.Close(), nodeFiles.Close()))
+		f.check(work.Wait())
 	})
 	f.host = server.New(log)
-	work.Go(func() error { return f.host.Serve(ctx, l, hostFiles.Server()) })
-	pools.start(ctx, &work, f.service, nodeFiles, newMonitor(c, log))
+	work.Go(func() error { return f.host.Serve(ctx, l, ca.Source(certs.Host, "a").Server()) })
+	pools.start(ctx, &work, f.service, ca.Source(certs.Node, "w"), newMonitor(c, log))
 	f.publish(directory.Online, "1")
 	f.wantAnswer("")
 

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"path/filepath"
@@ -15,12 +14,12 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
 	"github.com/tarn-csi/tarn/pkg/datapath/attach"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/fake/fakeca"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 	"github.com/tarn-csi/tarn/test/poll"
 )
@@ -30,6 +29,7 @@ import (
 type fleet struct {
 	followingNode
 	cfg      config.Config
+	ca       *fakeca.CA
 	kernel   *fakenode.Node
 	hosts    [3]*hostDirectory
 	stopHost [3]func()
@@ -42,17 +42,15 @@ func newFleet(t *testing.T) *fleet {
 	f := &fleet{followingNode: followingNode{t: t, ctx: ctx}, cfg: config.Default(), kernel: fakenode.New(t), stopNode: func() {}}
 	c := &f.cfg
 	c.Mode, c.NodeName, c.StateDir = config.Node, "w", t.TempDir()
-	f.check(errors.Join(c.Complete(), certs.Create(c.StateDir+"/certs", nil)))
-	files, err := certs.Open(c.StateDir+"/certs/host", quiet.Logger())
-	f.check(err)
-	t.Cleanup(func() { files.Close() })
+	f.check(c.Complete())
+	f.ca = fakeca.New(t)
 	var servers []string
 	for i := range f.hosts {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		f.check(err)
 		f.hosts[i], servers = &hostDirectory{server: server.New(quiet.Logger())}, append(servers, l.Addr().String())
 		f.stopHost[i] = f.background(func(ctx context.Context, work *errgroup.Group) {
-			work.Go(func() error { return f.hosts[i].server.Serve(ctx, l, files.Server()) })
+			work.Go(func() error { return f.hosts[i].server.Serve(ctx, l, f.ca.Source(certs.Host, "a").Server()) })
 		})
 	}
 	c.Directory.Pools = map[string][]string{"left": servers[:2], "right": servers[1:], "single": servers[2:]}
@@ -78,18 +76,16 @@ func (f *fleet) restart() {
 	f.stopNode()
 	poll.Until(f.t, "no streams", func() bool { return f.streams() == [3]int{} })
 	log := quiet.Logger()
-	files, err := assemble.Certs(f.cfg, log)
-	f.check(err)
-	f.t.Cleanup(func() { files.Close() })
 	cfg := node.Config{
 		NodeID: volume.NodeID{Name: "w"}, StateDir: f.cfg.StateDir + "/node", Log: log, Mounter: f.kernel, Filesystems: f.kernel, Host: fakeNodeHost{f.kernel},
 	}
 	pools := newFollowing(f.cfg, &cfg)
 	cfg.Attachers = map[string]attach.Attacher{volume.NFS: fakenode.NFSClient{Node: f.kernel}} // added later, so that nothing is forwarded
+	var err error
 	f.service, err = node.New(cfg)
 	f.check(err)
 	f.stopNode = f.background(func(ctx context.Context, work *errgroup.Group) {
-		pools.start(ctx, work, f.service, files, newMonitor(f.cfg, log))
+		pools.start(ctx, work, f.service, f.ca.Source(certs.Node, "w"), newMonitor(f.cfg, log))
 	})
 }
 
@@ -142,7 +138,6 @@ func TestNodeSubscribesOnlyToThePoolsThatItUses(t *testing.T) {
 	f := newFleet(t)
 	missing := make(chan []string, 1)
 	go func() { missing <- f.hosts[1].Missing(f.ctx, "left", []string{"w"}) }()
-	f.stage("single", 2, 0, "192.0.2.12:/")
 	f.stage("left", 0, 0, "192.0.2.10:/")
 	if late := <-missing; len(late) > 0 || f.streams() != [3]int{1, 1, 0} || len(f.hosts[1].Subscribers("right")) > 0 {
 		t.Fatalf("a drain misses %q, and the hosts have %v streams: %+v", late, f.streams(), f.hosts[1].server.Subscribers())
@@ -163,7 +158,7 @@ func TestFailureOfOnePoolDoesNotStopTheMoveOfAnother(t *testing.T) {
 	f.report(2, "right", directory.Report{State: directory.Restoring})
 	f.awaitLaggards(2, "right", "[]")
 
-	// The stages and the pins survive the change to directory.pools, which also separates the pools of one host.
+	// The stages and the pins survive the change to a subscription for each pool, which also separates the pools of one host.
 	f.cfg.Directory.Servers = nil
 	f.restart()
 	f.awaitLaggards(1, "left", "has the GUID 2")

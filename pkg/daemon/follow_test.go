@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/netip"
 	"os"
@@ -16,14 +15,13 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/config"
-	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
 	"github.com/tarn-csi/tarn/pkg/node"
+	"github.com/tarn-csi/tarn/test/fake/fakeca"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
-// The node needs only the directory's address and the files of `tarn cert`.
 func TestNodeSubscribesAndRemembers(t *testing.T) {
 	check := func(err error) {
 		t.Helper()
@@ -37,11 +35,9 @@ func TestNodeSubscribesAndRemembers(t *testing.T) {
 	c := config.Default()
 	c.Mode, c.NodeName, c.StateDir, c.Protocols = config.Node, "w", t.TempDir(), []string{"iscsi"}
 	c.Directory.Servers = []string{l.Addr().String()}
-	check(errors.Join(c.Complete(), certs.Create(c.StateDir+"/certs", nil)))
-	hostFiles, err := certs.Open(c.StateDir+"/certs/host", log)
-	check(err)
-	nodeFiles, err := assemble.Certs(c, log)
-	check(err)
+	c.PortalHints = []string{"127.0.0.1"}
+	check(c.Complete())
+	ca := fakeca.New(t)
 
 	key := directory.Key{Pool: "tank", Protocol: "iscsi"}
 	host := server.New(log)
@@ -50,12 +46,12 @@ func TestNodeSubscribesAndRemembers(t *testing.T) {
 		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 		var work errgroup.Group
 		if status == directory.Located {
-			work.Go(func() error { return host.Serve(ctx, l, hostFiles.Server()) })
+			work.Go(func() error { return host.Serve(ctx, l, ca.Source(certs.Host, "b").Server()) })
 		}
 		n, pools, err := newNode(c, keys{}, run.New(log), nil, log)
 		check(err)
 		mon := newMonitor(c, log)
-		pools.start(ctx, &work, n, nodeFiles, mon)
+		pools.start(ctx, &work, n, ca.Source(certs.Node, "w"), mon)
 		poll.Until(t, "the status of the pool", func() bool { return mon.sources.Locations()[key].Status == status })
 		got, err := pools.table.Locate(ctx, "tank", "iscsi", []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:3260")})
 		if err != nil || got[0].String() != "127.0.0.2:3260" || n.ID() != "w@127.0.0.1" {

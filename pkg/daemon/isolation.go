@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -63,7 +62,7 @@ func (d *daemon) startIsolation(background context.Context, n *node.Service, poo
 
 // configuredServers includes the ports of NFS and iSCSI even if they are disabled, because other nodes can use them.
 func configuredServers(c config.Config) isolate.Servers {
-	s := isolate.Servers{Hosts: slices.Concat(c.PortalHints, c.Directory.AllHosts, c.Replication.Hosts)}
+	s := isolate.Servers{Hosts: slices.Clone(c.PortalHints)}
 	for _, name := range volume.DefaultProtocols() {
 		s.Ports = append(s.Ports, volume.ProtocolNamed(name).Port)
 	}
@@ -81,10 +80,6 @@ func configuredServers(c config.Config) isolate.Servers {
 	}
 	if c.Serves(volume.NVMe) {
 		s.AlwaysClosed = nvmePorts
-	}
-	for _, server := range slices.Concat(append(slices.Collect(maps.Values(c.Directory.Pools)), c.Directory.Servers)...) {
-		host, _, _ := volume.SplitPortal(server) // Complete has validated it
-		s.Hosts = append(s.Hosts, host)
 	}
 	if len(c.Directory.Followed()) > 0 {
 		s.Hosts = append(s.Hosts, c.Directory.NFSNetwork, c.Directory.NFSNetwork6)

@@ -14,12 +14,12 @@ import (
 
 func TestIsolationCoversEachKnownServer(t *testing.T) {
 	c := config.Default()
-	c.PortalHints, c.Directory.AllHosts, c.Replication.Hosts = []string{"192.0.2.1"}, []string{"192.0.2.2"}, []string{"192.0.2.3"}
+	c.PortalHints = []string{"192.0.2.1"}
 	c.Pools = []config.Pool{{Addresses: []string{"192.0.2.4"}, ISCSIPort: 3261}}
-	c.Directory.Pools, c.Directory.Servers = map[string][]string{"tank": {"[2001:db8::5]:9806"}}, []string{"nas.example.:9806"}
-	c.Hosts = config.Hosts{{Address: "192.0.2.8", Pools: []config.HostPool{{Addresses: []string{"192.0.2.9"}, ISCSIPort: 3263}}}}
+	c.Directory.Pools = map[string][]string{"tank": {"192.0.2.8:9806"}}
+	c.Hosts = config.Hosts{{Address: "192.0.2.8", ReplicationAddress: "2001:db8::5", Pools: []config.HostPool{{Addresses: []string{"192.0.2.9"}, ISCSIPort: 3263}}}}
 	got := fmt.Sprint(withTarget(configuredServers(c), attach.Target{Server: "2001:db8::6", Portals: []string{"192.0.2.7:3262"}}))
-	const want = "{[192.0.2.1 192.0.2.2 192.0.2.3 192.0.2.4 192.0.2.8 192.0.2.9 2001:db8::5 nas.example. 198.18.0.0/16 2001:2::/64 2001:db8::6 192.0.2.7] [2049 3260 3261 3263 3262] []}"
+	const want = "{[192.0.2.1 192.0.2.4 192.0.2.8 2001:db8::5 192.0.2.9 198.18.0.0/16 2001:2::/64 2001:db8::6 192.0.2.7] [2049 3260 3261 3263 3262] []}"
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

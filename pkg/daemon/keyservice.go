@@ -27,7 +27,7 @@ func (k *cluster) keepKeys(c config.Config, master chap.Key, volumes *controller
 		return fault.New(fault.Precondition, "cannot read the Secret %s without the Kubernetes API: mount the pod's service account, or set --kubeconfig", c.MasterKeySecret)
 	case k == nil:
 		if c.KeyService.Port != 0 {
-			log.Warn("no access to the Kubernetes API: nodes cannot fetch their keys: run `tarn join`")
+			log.Warn("no access to the Kubernetes API: nodes cannot fetch their keys: mount the pod's service account")
 		}
 		return nil
 	}
@@ -51,9 +51,6 @@ func (k *cluster) newKeeper(c config.Config, master chap.Key, pools keyservice.P
 	if keeper.Hosts = c.KeyService.Addresses; len(keeper.Hosts) > 0 {
 		return keeper
 	}
-	// Every host of a movable pool overwrites the same ConfigMap. Each host must therefore list
-	// the addresses of all hosts.
-	keeper.Hosts = slices.Clone(c.Directory.AllHosts)
 	for _, p := range c.Pools {
 		for _, a := range p.Addresses {
 			if !slices.Contains(keeper.Hosts, a) {

@@ -11,7 +11,7 @@ import (
 
 // watchLosses compares the cluster with the pools. The routers do that for their hosts.
 func (d *daemon) watchLosses(background context.Context) {
-	if d.cluster == nil || d.cfg.AcceptsRouters() {
+	if d.cluster == nil || d.cfg.HasMovablePools() {
 		return
 	}
 	watcher := &lost.Watcher{Find: lost.Host{Volumes: d.volumes}.Find, Expected: func(ctx context.Context) (map[string]string, error) {

@@ -119,15 +119,6 @@ func sourceAddresses(c config.Config) ([]netip.Addr, error) {
 	for _, p := range c.Pools {
 		portals = append(portals, p.Addresses...)
 	}
-	// Use the directory servers only if no other address is known. They can be on a management
-	// network, which does not carry the storage traffic.
-	if len(portals) == 0 {
-		for _, server := range c.Directory.Followed() {
-			if host, _, err := net.SplitHostPort(server); err == nil {
-				portals = append(portals, host)
-			}
-		}
-	}
 	if len(portals) == 0 {
 		return nil, fault.New(fault.Invalid, "the node's address is unknown: set --node-address, or set --address to the storage host's address")
 	}

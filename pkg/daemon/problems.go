@@ -17,12 +17,12 @@ func (d *daemon) completeSources() {
 	s, standby := &d.mon.sources, d.cfg.Replication.Standby
 	s.Ready = readyOrStandby(d.volumes, d.identity.Ready)
 	if d.cfg.HasPools() {
-		s.Standby.Host, s.Standby.Pools, s.Standby.Interval, s.Standby.LacksHost = standby.Host, standby.Pools, standby.Interval, d.cfg.Origin.LacksStandbyHost
+		s.Standby.Host, s.Standby.Pools, s.Standby.Interval = standby.Host, standby.Pools, standby.Interval
 	}
-	if d.tlsFiles != nil {
+	if d.tlsSource != nil {
 		s.Certificate = func() (c status.Certificate) {
-			c.File, c.Expires = d.tlsFiles.Expiry()
-			c.IsMissing = d.member.settings != nil && d.member.settings.Identity.CA() == nil
+			c.File, c.Expires = d.tlsSource.Expiry()
+			c.IsMissing = c.File == ""
 			return c
 		}
 	}

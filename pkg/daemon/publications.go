@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"net"
 	"path/filepath"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/fleet/upgraded"
 	"github.com/tarn-csi/tarn/pkg/node"
 	"github.com/tarn-csi/tarn/pkg/node/ended"
-	"github.com/tarn-csi/tarn/pkg/protect/ha/lastgood"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -27,7 +25,7 @@ func (d *daemon) watchEndedPublications(background context.Context, n *node.Serv
 	watcher := ended.Watcher{
 		Node: n.Staged(), NodeName: n.Name(), Log: d.log,
 		Ask: func(ctx context.Context, pool string, accesses []volume.Access) []volume.Access {
-			return subscriber.Ended(ctx, subscriber.Options{Servers: d.cfg.Directory.HostsOf(pool), TLS: d.tlsFiles.Client, Log: d.log}, accesses)
+			return subscriber.Ended(ctx, subscriber.Options{Servers: d.cfg.Directory.HostsOf(pool), TLS: d.tlsSource.Client, Log: d.log}, accesses)
 		},
 	}
 	d.repeat(background, ended.Interval, "disconnect the disks of ended publications", watcher.Check)
@@ -35,10 +33,10 @@ func (d *daemon) watchEndedPublications(background context.Context, n *node.Serv
 
 // watchUpgrades makes the controller wait with the IDs of publications until the other hosts of its pools know them.
 // It must run before the controller serves a call.
-func (d *daemon) watchUpgrades(background context.Context) error {
-	servers, err := d.otherHosts()
-	if err != nil || len(servers) == 0 {
-		return err
+func (d *daemon) watchUpgrades(background context.Context) {
+	servers := d.cfg.OtherHosts()
+	if len(servers) == 0 {
+		return
 	}
 	hosts, err := upgraded.Open(filepath.Join(d.cfg.StateDir, upgraded.File), servers)
 	if err != nil {
@@ -49,7 +47,7 @@ func (d *daemon) watchUpgrades(background context.Context) error {
 	d.work.Go(func() error {
 		var once op.LogOnce
 		for {
-			answers := subscriber.Query(background, subscriber.Options{Servers: servers, TLS: d.tlsFiles.Client})
+			answers := subscriber.Query(background, subscriber.Options{Servers: servers, TLS: d.tlsSource.Client})
 			if err := hosts.Update(answers); once.IsNewError("update", err) {
 				d.log.WithError(err).Warn("cannot record which hosts are upgraded")
 			}
@@ -62,22 +60,4 @@ func (d *daemon) watchUpgrades(background context.Context) error {
 			}
 		}
 	})
-	return nil
-}
-
-func (d *daemon) otherHosts() ([]string, error) {
-	if !d.cfg.HasMovablePools() {
-		return nil, nil
-	}
-	interfaces, err := net.InterfaceAddrs()
-	if err != nil {
-		return nil, err
-	}
-	var pair []string
-	if cluster, _ := (lastgood.Files{}).Cluster(); cluster != nil { // watchFailover reports the error
-		for _, h := range cluster.Hosts {
-			pair = append(pair, h.Address)
-		}
-	}
-	return d.cfg.OtherHosts(interfaces, pair), nil
 }

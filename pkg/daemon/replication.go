@@ -38,7 +38,7 @@ func (d *daemon) startReplication(background context.Context, hosted *hostDirect
 		Driver: c.DriverName, ZFS: client, Keys: d.volumes.Keys(), Hosts: others, BytesPerSecond: c.Replication.BandwidthBytes, Log: d.log,
 		Silence: replica.DefaultSilence, Devices: blockdev.NewZvols(d.runner),
 		Connect: func(host netip.AddrPort) peer.Client {
-			return peer.Client{Address: host.String(), TLS: d.tlsFiles.Client(host.String()), Dial: dialerFrom(own, host.Addr()).DialContext}
+			return peer.Client{Address: host.String(), TLS: d.tlsSource.Client(host.String()), Dial: dialerFrom(own, host.Addr()).DialContext}
 		},
 	}
 	for _, settings := range c.Pools {
@@ -55,7 +55,7 @@ func (d *daemon) startReplication(background context.Context, hosted *hostDirect
 	if err != nil {
 		return nil, fmt.Errorf("cannot listen on replication.port: %w", err)
 	}
-	service, server := replica.New(cfg), &peer.Server{TLS: d.tlsFiles.HostServer(), Log: d.log}
+	service, server := replica.New(cfg), &peer.Server{TLS: d.tlsSource.HostServer(), Log: d.log}
 	for _, host := range others {
 		server.Hosts = append(server.Hosts, host.Addr())
 	}

@@ -31,7 +31,7 @@ func (d *daemon) watchRisks(background context.Context, client risk.ZFS) error {
 	sharing := &risk.Sharing{Host: host, Cluster: lastgood.Files{}.Cluster, GUID: func(pool string) string { return d.volumes.Pools().Find(pool).ImportState().GUID }}
 	if servers := d.cfg.Directory.Servers; d.cfg.HasMovablePools() && len(servers) > 1 {
 		d.repeat(background, d.cfg.ReconcileInterval, "query the other hosts", func(ctx context.Context) error {
-			sharing.Update(subscriber.Query(ctx, subscriber.Options{Servers: servers, TLS: d.tlsFiles.Client})) // other problems report a silent host
+			sharing.Update(subscriber.Query(ctx, subscriber.Options{Servers: servers, TLS: d.tlsSource.Client})) // other problems report a silent host
 			return nil
 		})
 	}

@@ -12,13 +12,13 @@ import (
 
 // listenForRouters returns nil unless this host accepts routers.
 func (d *daemon) listenForRouters() (net.Listener, error) {
-	if !d.cfg.AcceptsRouters() {
+	if !d.cfg.HasMovablePools() {
 		return nil, nil
 	}
 	host, _, _ := net.SplitHostPort(d.cfg.Directory.Address) // the configuration is valid
 	listener, err := net.Listen("tcp", net.JoinHostPort(host, fmt.Sprint(d.cfg.Routing.Port)))
 	if err != nil {
-		return nil, fmt.Errorf("cannot listen on router.port: %w", err)
+		return nil, fmt.Errorf("cannot listen for routers: %w", err)
 	}
 	return listener, nil
 }
@@ -29,14 +29,12 @@ func (d *daemon) serveRouters(ctx context.Context, listener net.Listener) {
 	if listener == nil {
 		return
 	}
-	server := link.NewServer(d.tlsFiles.RouterServer(), d.log, d.callOptions()...)
+	server := link.NewServer(d.tlsSource.RouterServer(), d.log, d.callOptions()...)
 	csi.Register(server.Server, d.identity, &csi.Controller{Volumes: d.volumes, Source: d.source}, nil)
 	host := d.hostAPI
 	host.Summarize = d.handleView(server).Summarize
 	server.HandleCommands(ctx, host.ForRouters())
-	if d.member.settings != nil {
-		d.memberHost().Handle(server)
-	}
+	d.memberHost().Handle(server)
 	router.HandleSource(server, d.source)
 	d.log.WithField("address", listener.Addr().String()).Info("listening for routers")
 	d.servers = append(d.servers, server.Server)

@@ -14,7 +14,7 @@ import (
 
 // startRouter builds the router and starts its loops.
 func (d *daemon) startRouter(background context.Context) (err error) {
-	if d.hosts, err = assemble.Hosts(d.cfg, d.tlsFiles, d.log, d.tracer.Client()); err != nil {
+	if d.hosts, err = assemble.Hosts(d.cfg, d.tlsSource, d.log, d.tracer.Client()); err != nil {
 		return err
 	}
 	d.atExit(d.hosts.Close)
@@ -50,8 +50,7 @@ func (d *daemon) yieldWhenRemoved(background context.Context, socket net.Listene
 	sidecars := &dismissingListener{Listener: socket}
 	d.work.Go(func() error {
 		op.Every(background, time.Second, func() bool {
-			isRemoved := holder.CheckNotRemoved() != nil
-			sidecars.update(!isRemoved, isRemoved)
+			sidecars.update(holder.CheckNotRemoved() != nil)
 			return true
 		})
 		return nil

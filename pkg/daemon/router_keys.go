@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
@@ -31,30 +30,24 @@ func (d *daemon) keepRouterKeys(background context.Context) error {
 		d.log.Warn("no access to the Kubernetes API: nodes cannot fetch their keys and zones: mount the pod's service account, or set --kubeconfig")
 		return nil
 	}
-	pools := routedKeys{d.hosts, d.tlsFiles.DeriveSecret}
-	k.keeper = k.newKeeper(c, d.keys.master, pools)
-	if holder := d.member.holder; holder != nil {
-		k.keeper.Authority, pools.derive = holder.Pods(), holder.Pods().DeriveSecret
-		k.keeper.Founder = c.KeyFounder()
+	if d.member.holder == nil {
+		return fault.New(fault.Invalid, "a router serves the key service, and cannot also use it: remove keyService.dir")
 	}
-	k.keeper.Router = pools
+	pools := routedKeys{d.hosts}
+	k.keeper = k.newKeeper(c, d.keys.master, pools)
+	k.keeper.Router, k.keeper.Authority, k.keeper.Founder = pools, d.member.holder.Pods(), c.KeyFounder()
 	d.work.Go(func() error { k.keeper.Run(background); return nil })
 	return nil
 }
 
 // routedKeys implements keyservice.Pools and keyservice.Router.
-type routedKeys struct {
-	*hosts.Set
-	derive func(purpose string) ([]byte, error)
-}
+type routedKeys struct{ *hosts.Set }
 
 func (r routedKeys) EarlierKeyUser(context.Context) (string, error) {
 	return firstKeyUser(r.Pools()).Name, nil
 }
 
 func (r routedKeys) CheckKey() error { return checkRoutedKey(r.Pools()) }
-
-func (r routedKeys) SharedSecret() (chap.Key, error) { return r.derive("key service") }
 
 // checkRoutedKey lets the first pool with a master key decide, because later pools have joined that key.
 func checkRoutedKey(pools []hosts.Pool) error {

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/fleet/router/hosts"
 	"github.com/tarn-csi/tarn/pkg/kube"
@@ -34,28 +34,6 @@ func TestFirstPoolWithAKeyConfirmsTheRoutersKey(t *testing.T) {
 		if err := checkRoutedKey(pools); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %s", words, err, want)
 		}
-	}
-}
-
-func TestOnlyRoutersShareTheirSecret(t *testing.T) {
-	dir := t.TempDir()
-	if err := certs.Create(dir, nil); err != nil {
-		t.Fatal(err)
-	}
-	var secrets []string
-	for _, role := range []string{certs.RouterDir, certs.RouterDir, certs.NodeDir} {
-		files, err := certs.Open(dir+"/"+role, quiet.Logger())
-		if err != nil {
-			t.Fatal(err)
-		}
-		secret, err := routedKeys{nil, files.DeriveSecret}.SharedSecret()
-		if err := errors.Join(err, files.Close()); err != nil {
-			t.Fatal(err)
-		}
-		secrets = append(secrets, secret.Hex())
-	}
-	if secrets[0] != secrets[1] || secrets[0] == secrets[2] {
-		t.Errorf("two routers and a node have the secrets %q", secrets)
 	}
 }
 
@@ -87,6 +65,13 @@ func TestRouterPublishesTheAddressOfItsService(t *testing.T) {
 		t.Fatalf("without an address: %v", err)
 	}
 	d.cfg.KeyService.Addresses = []string{"192.0.2.5"}
+	d.cfg.StateDir, d.cfg.HostName, d.cfg.Origin.ListsHosts = t.TempDir(), "r", true
+	d.cfg.Hosts = config.Hosts{{Name: "a", Address: "127.0.0.1", RouterPort: uint16(c.KeyService.Port), Pools: []config.HostPool{{Name: "tank"}}}}
+	_, id, idErr := assemble.Identity(d.cfg)
+	if d.member, err = openMembership(d.cfg, id, nil, cancel, quiet.Logger()); errors.Join(idErr, err) != nil {
+		t.Fatal(idErr, err)
+	}
+	d.work.Go(func() error { d.member.holder.Run(ctx); return nil })
 	if err := errors.Join(d.keepRouterKeys(ctx), d.work.Wait()); err != nil || len(published) == 0 {
 		t.Fatalf("nothing was published: %v", err)
 	}

@@ -25,20 +25,20 @@ func ServerAddress(server string) (string, error) {
 	return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")), nil
 }
 
-// OpenKubeconfig reads the API credentials of a storage host outside the cluster. The
+// OpenKubeconfig reads the API credentials of a process that runs in no pod. The
 // kubeconfig must have exactly one context. Its token and CA must be files in the kubeconfig's
 // directory.
 func OpenKubeconfig(path string) (*Account, error) {
 	raw, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("cannot read the kubeconfig: %w: create it with `tarn join`", err)
+		return nil, fmt.Errorf("cannot read the kubeconfig: %w", err)
 	}
 	var k struct {
 		Clusters []struct{ Cluster map[string]string }
 		Users    []struct{ User map[string]string }
 		Contexts []struct{ Context map[string]string }
 	}
-	unsupported := fmt.Errorf("kubeconfig %s is not supported, because Tarn needs exactly one context with a namespace, and the token and the CA as files beside the kubeconfig: create it with `tarn join`", path)
+	unsupported := fmt.Errorf("kubeconfig %s is not supported, because Tarn needs exactly one context with a namespace, and the token and the CA as files beside the kubeconfig", path)
 	if yaml.Unmarshal(raw, &k) != nil || len(k.Clusters) != 1 || len(k.Users) != 1 || len(k.Contexts) != 1 {
 		return nil, unsupported
 	}

@@ -177,7 +177,7 @@ func (f Fencing) ExamineOptions() Result {
 // ExamineDevices applies the rule for the watchdog and the fence devices.
 func (f Fencing) ExamineDevices() Result {
 	missing := when(!f.HasWatchdog && !f.HasDevice, FencingBroken, "fencing broken", "there is neither a watchdog nor a fence device")
-	missing.Advice = "add your fence device to Pacemaker, or set a watchdog in ha.yaml"
+	missing.Advice = "add your fence device to Pacemaker, or set failover.watchdog"
 	return rule("ha fencing", when(f.BrokenDevice != "", FencingBroken, "fencing broken", "the fence device %s is stopped or has failed", f.BrokenDevice), missing)
 }
 

@@ -22,11 +22,8 @@ type Replication struct {
 // Standby holds a host's settings for a standing copy.
 type Standby struct {
 	Host string
-	// LacksHost is true if the configuration has only the other settings.
-	LacksHost bool
 	// IsHere is true if Host is an address of this host.
-	IsHere bool
-	// Pools is empty for all pools.
+	IsHere   bool
 	Pools    []string
 	Interval time.Duration
 }
@@ -34,13 +31,12 @@ type Standby struct {
 // expectsRounds distinguishes a standing copy on this host from the remainder of a migration. The rounds
 // run in the other direction while Host is active. Only the sender can tell whether a first copy is late.
 func (s Standby) expectsRounds(r report.Replica) bool {
-	return r.Role == report.RoleStandby && !r.Synced.IsZero() && s.Host != "" && (s.IsHere || s.Host == r.Host) && (len(s.Pools) == 0 || slices.Contains(s.Pools, r.Pool))
+	return r.Role == report.RoleStandby && !r.Synced.IsZero() && (s.IsHere || s.Host == r.Host) && slices.Contains(s.Pools, r.Pool)
 }
 
 // Examine applies the rules for replication.
 func (c Replication) Examine(now time.Time) Results {
-	l := Results{rule("replication", when(c.Standby.LacksHost, StandbyNotRunning, "standby not running",
-		"replication.standby lacks its host, so no pool has a standby"))}
+	var l Results
 	for _, r := range c.Replicas {
 		name := "replication of pool " + r.Pool
 		isStale := func(intervalSeconds float64) bool {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
-	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
@@ -106,8 +105,7 @@ func TestRollback(t *testing.T) {
 
 func newMovableHost(t *testing.T) *proxiedHost {
 	h := newProxiedHost(t, "")
-	check(t, certs.Create(filepath.Join(h.daemon.Dir, "state", "certs"), nil))
-	h.daemon.Args = append(h.daemon.Args, "--directory-address", realdaemon.Address, "--directory-server", realdaemon.Address)
+	check(t, h.daemon.Configure(realdaemon.OneHost))
 	h.restart()
 	return h
 }

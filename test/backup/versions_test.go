@@ -4,8 +4,6 @@ package backup
 
 import (
 	"encoding/json"
-	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -77,22 +75,14 @@ func TestCommandsWithoutADaemon(t *testing.T) {
 
 // acceptOtherMachines restarts the daemon with a port for routers, and with replication, but without a standby.
 func (h *host) acceptOtherMachines() {
-	check(h, certs.Create(filepath.Join(h.daemon.Dir, "state", "certs"), nil))
-	h.daemon.Args = append(h.daemon.Args, "--directory-address", realdaemon.Address, "--directory-server", realdaemon.Address)
-	file := filepath.Join(h.pool.Dir, "tarn.yaml")
-	settings, err := os.ReadFile(file)
-	check(h, err)
-	check(h, os.WriteFile(file, fmt.Appendf(settings, "\nreplication: {hosts: [%s]}\nrouter: {port: 9802}\n", realdaemon.Address), 0o600))
+	check(h, h.daemon.Configure(realdaemon.TwoHosts))
 	h.restart()
 }
 
 // runCommandsInARouter starts no daemon, because a router's commands call the hosts themselves.
 func (h *host) runCommandsInARouter() {
-	file := filepath.Join(h.pool.Dir, "router.yaml")
-	settings := fmt.Appendf(nil, "{mode: router, directory: {certDir: %s}, router: {pools: [{name: p, hosts: [%s]}]}}",
-		filepath.Join(h.daemon.Dir, "state", "certs", certs.RouterDir), realdaemon.Address)
-	check(h, os.WriteFile(file, settings, 0o600))
-	h.router = &realdaemon.Daemon{Dir: filepath.Join(h.pool.Dir, "router"), Args: []string{"--config", file}, CommandBinary: h.daemon.CommandBinary}
+	h.router = &realdaemon.Daemon{Dir: filepath.Join(h.pool.Dir, "router"), CommandBinary: h.daemon.CommandBinary}
+	check(h, h.daemon.Admit(h.Context(), h.router, certs.Router, "router"))
 }
 
 func (c *claim) useSnapshots() {

@@ -106,6 +106,9 @@ func newSite(t *testing.T, protocol string, with settings) *site {
 	s.configure(protocol)
 	t.Cleanup(func() { s.remove(before) })
 	s.start(s.host)
+	if with.directory {
+		must(t, s.host.Admit(t.Context(), s.node, certs.Node, "node-1"))
+	}
 	s.start(s.node)
 	return s
 }
@@ -142,12 +145,9 @@ func (s *site) configure(protocol string) {
 		return d
 	}
 	s.host = daemon("controller", "pools: [{"+pool+"}]\n", s.releasedHost, append(s.hostFlags, "--master-key-file", masterKey)...)
-	s.node = daemon("node", "", s.releasedNode, "--node-key-file", nodeKey, "--node-name", "node-1", "--node-address", realdaemon.Address)
+	s.node = daemon("node", "nodeName: node-1\n", s.releasedNode, "--node-key-file", nodeKey, "--node-address", realdaemon.Address)
 	if s.directory {
-		certDir := filepath.Join(dir, "certs")
-		must(s.t, certs.Create(certDir, nil))
-		s.host.Args = append(s.host.Args, "--directory-server", realdaemon.Address, "--directory-cert-dir", filepath.Join(certDir, certs.Host), "--directory-address", realdaemon.Address)
-		s.node.Args = append(s.node.Args, "--directory-server", realdaemon.Address, "--directory-cert-dir", filepath.Join(certDir, certs.Node))
+		must(s.t, s.host.Configure(realdaemon.OneHost))
 	}
 }
 

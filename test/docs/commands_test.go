@@ -268,13 +268,6 @@ func TestEveryCommandIsKnown(t *testing.T) {
 				if _, file, ok := strings.Cut(strings.Join(c.Argv, " "), "kms rotate --key-file "); ok {
 					r.written[file] = true
 				}
-				if dir, ok := strings.CutPrefix(strings.Join(c.Argv, " "), "tarn cert --dir "); ok {
-					r.written[dir+"/router"] = true
-					r.written[dir+"/host"], r.written[dir+"/node"] = true, true
-				}
-				if c.Argv[0] == "scp" && len(c.Argv) == 4 { // scp -r HOST:DIRECTORY TARGET
-					r.written[c.Argv[3]+"/"+filepath.Base(c.Argv[2])] = true
-				}
 				r.written[c.Writes] = true
 				if at := slices.Index(c.Argv, "--output"); at > 0 && slices.Contains(c.Argv, "key") {
 					r.written[c.Argv[at+1]] = true

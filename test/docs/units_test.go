@@ -54,7 +54,7 @@ func unit(t *testing.T, name string) (list []setting) {
 	return list
 }
 
-var units = []string{"tarn.service", "tarn-isolation.service", "tarn-kms.service", "tarn-sidecar@.service"}
+var units = []string{"tarn.service", "tarn-isolation.service", "tarn-kms.service"}
 
 func TestUnitsSayOnlyWhatSystemdKnows(t *testing.T) {
 	for _, name := range units {
@@ -114,21 +114,8 @@ func TestTheUnitStartsTarnWithTheSamples(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The configuration must use the same directories as the unit and the sidecars.
+	// The configuration must use the same directories as the unit.
 	if c.Endpoint != "unix:///run/tarn/csi.sock" || c.RunDir != "/run/tarn" || c.StateDir != "/var/lib/tarn" || c.Mode != config.Controller {
 		t.Errorf("it is %s in %s and %s, mode %s", c.Endpoint, c.RunDir, c.StateDir, c.Mode)
-	}
-}
-
-// Every sidecar has an environment file, and the instructions name its unit.
-func TestTheFilesOfTheUnitsAreThere(t *testing.T) {
-	page := read(t, "docs/shared-certificates.md")
-	for _, sidecar := range []string{"csi-provisioner", "csi-attacher", "csi-resizer", "csi-snapshotter"} {
-		if _, given, ok := strings.Cut(read(t, "deploy/systemd/"+sidecar+".env"), "\nSIDECAR_ARGS="); !ok || strings.Contains(strings.TrimSpace(given), "\n") {
-			t.Errorf("%s.env has no line of SIDECAR_ARGS, or more than one", sidecar)
-		}
-		if !strings.Contains(page, "tarn-sidecar@"+sidecar) {
-			t.Errorf("the page does not name %s", sidecar)
-		}
 	}
 }

@@ -22,7 +22,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/class"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/datapath/export"
-	"github.com/tarn-csi/tarn/pkg/protect/ha"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -66,18 +65,8 @@ func judge(t *testing.T, text string) error {
 	if strings.HasPrefix(text, "# hosts.yaml") || strings.HasPrefix(text, "# values.yaml") { // values that the chart passes to the router
 		text = chartOnly.ReplaceAllString(text, "") + "\nmode: router"
 	}
-	if strings.Contains(text, "\nwitness:") {
-		_, err := ha.Parse(text)
-		return err
-	}
-	if strings.HasPrefix(text, "replication:") { // an addition to the configuration of two hosts
-		text += "\npools: [{name: tank, parent: tank/csi, addresses: [192.0.2.10]}]\ndirectory: {address: 9806}"
-	}
 	if strings.HasPrefix(text, "backup:") { // an addition to any configuration
 		text += "\npools: [{name: tank, parent: tank/csi, addresses: [192.0.2.10]}]"
-	}
-	if strings.HasPrefix(text, "# pools.yaml") { // values that the chart passes to the router
-		text += "\nmode: router"
 	}
 	path := filepath.Join(t.TempDir(), "config.yaml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

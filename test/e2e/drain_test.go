@@ -17,7 +17,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	csiv0 "github.com/tarn-csi/tarn/proto/csi/v0"
 	"github.com/tarn-csi/tarn/test/fake/fakekms"
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
@@ -31,7 +30,7 @@ func startMovable(t *testing.T, args ...string) realdaemon.Pool {
 	t.Helper()
 	pool := realdaemon.Pool{Name: "movable", Dir: must[string](t, "create a folder")(os.MkdirTemp("", "movable-"))}
 	d := &realdaemon.Daemon{Dir: filepath.Join(pool.Dir, "daemon"), Pool: "p=" + pool.Parent(),
-		Args: append(args, "--instance", "movable", "--directory-address", realdaemon.Address, "--directory-server", realdaemon.Address)}
+		Args: append(args, "--instance", "movable")}
 	shared := host.Daemon
 	host.Daemon = d
 	t.Cleanup(func() {
@@ -43,7 +42,7 @@ func startMovable(t *testing.T, args ...string) realdaemon.Pool {
 			t.Error(err)
 		}
 	})
-	if err := errors.Join(pool.Up(t.Context()), certs.Create(filepath.Join(d.Dir, "state", "certs"), nil), d.Enable(diskProtocol), d.Start(t.Context())); err != nil {
+	if err := errors.Join(pool.Up(t.Context()), d.Configure(realdaemon.OneHost), d.Enable(diskProtocol), d.Start(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	return pool

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 	"github.com/tarn-csi/tarn/test/poll"
 )
@@ -53,7 +54,7 @@ func TestStatusReportsPermanentErrors(t *testing.T) {
 	const parent, reason = "rotten/csi", "DataDamaged"
 	pool := realhost.NewBreakablePool(t, "rotten", "-O", "compression=off", "-o", "ashift=12", "-m", filepath.Join(t.TempDir(), "pool"))
 	realhost.Sh(t, "zfs", "create", parent)
-	startWatchful(t, parent)
+	startWatchful(t, parent, realdaemon.OneHost)
 	share := kinds[0]
 	share.parameters = map[string]string{"protocol": "nfs", "csi.storage.k8s.io/pvc/namespace": "shop", "csi.storage.k8s.io/pvc/name": "photos"}
 	create(t, share, "share")

@@ -12,15 +12,17 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
+	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
 	"github.com/tarn-csi/tarn/pkg/directory/subscriber"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/member"
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/lab/realhost"
 )
 
 func TestStatusReportsRisks(t *testing.T) {
-	const parent, reason, secondDirectory = "risky/csi", "DataAtRisk", realdaemon.Address + ":9816"
+	const parent, reason, secondDirectory = "risky/csi", "DataAtRisk", realdaemon.SecondDirectory
 	dir := t.TempDir()
 	pool, repository := realhost.NewBreakablePool(t, "risky", "-m", dir+"/pool"), dir+"/pool/backups"
 	realhost.Sh(t, "zfs", "create", parent)
@@ -29,7 +31,7 @@ func TestStatusReportsRisks(t *testing.T) {
 	if err := errors.Join(os.WriteFile(dir+"/tarn.yaml", []byte(settings), 0o600), os.WriteFile(dir+"/secrets", []byte("RESTIC_PASSWORD=of a test\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	startWatchful(t, parent, "--config", dir+"/tarn.yaml", "--directory-server", secondDirectory)
+	startWatchful(t, parent, realdaemon.TwoHosts, "--config", dir+"/tarn.yaml")
 	share := create(t, kinds[0], "share").temporary()
 	create(t, kinds[0], "unused").temporary()
 	share.publish()
@@ -77,8 +79,8 @@ func TestStatusReportsRisks(t *testing.T) {
 // startSecondHost serves the directory of a host that has not imported the pool.
 func startSecondHost(t *testing.T, address string, seesTheDisks bool) {
 	t.Helper()
-	own := must[*certs.Source](t, "open the certificates")(certs.Open(host.Daemon.Dir+"/state/certs/"+certs.HostDir, quiet.Logger()))
-	t.Cleanup(func() { own.Close() })
+	own := &certs.Source{}
+	must[*member.Identity](t, "read the certificate")(member.Open(config.Config{StateDir: host.Daemon.Dir + "/state"}, own))
 	answers := subscriber.Query(deadline(t), subscriber.Options{Servers: []string{realdaemon.Address + ":9806"}, TLS: own.Client})
 	second := server.New(quiet.Logger())
 	if seesTheDisks {

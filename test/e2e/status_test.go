@@ -7,22 +7,20 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/cli/dispatch/overview"
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
 // startWatchful replaces the shared daemon, for one test, with a daemon that looks for problems each second. Its pool can move.
-func startWatchful(t *testing.T, parent string, args ...string) {
+func startWatchful(t *testing.T, parent, hosts string, args ...string) {
 	t.Helper()
 	d := &realdaemon.Daemon{Dir: must[string](t, "create a folder")(os.MkdirTemp("", "watchful-")), Pool: "p=" + parent,
-		Args: append(args, "--instance", "watchful", "--reconcile-interval", "1s", "--directory-address", realdaemon.Address, "--directory-server", realdaemon.Address)}
+		Args: append(args, "--instance", "watchful", "--reconcile-interval", "1s")}
 	shared := host.Daemon
 	host.Daemon = d
 	t.Cleanup(func() {
@@ -34,7 +32,7 @@ func startWatchful(t *testing.T, parent string, args ...string) {
 			t.Error(err)
 		}
 	})
-	if err := errors.Join(certs.Create(filepath.Join(d.Dir, "state", "certs"), nil), d.Start(t.Context())); err != nil {
+	if err := errors.Join(d.Configure(hosts), d.Start(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 }

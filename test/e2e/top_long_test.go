@@ -125,7 +125,9 @@ func (p barePool) touch(name string) {
 // ZFS reuses the IDs of destroyed datasets after an import.
 func TestTopFollowsReusedIDs(t *testing.T) {
 	p := newBarePool(t)
-	top := startTop(t, p.Pool, "--directory-address", realdaemon.Address) // the pool may be absent
+	file := filepath.Join(t.TempDir(), "tarn.yaml")
+	p.check(os.WriteFile(file, []byte(realdaemon.OneHost), 0o600)) // a listed pool may be absent
+	top := startTop(t, p.Pool, "--config", file)
 	nameByID, written := map[string]string{}, map[string]float64{}
 	for i := range 20 {
 		name := fmt.Sprint("v", i)

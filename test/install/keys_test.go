@@ -13,11 +13,9 @@ import (
 	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
 
-const secondHostSection = "on-a-second-host"
-
 var (
 	// keyPath finds the files and directories in which a command creates or reads keys.
-	keyPath = regexp.MustCompile(`(?:key-file |tarn cert .*--dir |tarn key .*--output |urandom of=|secret generic .*--from-file=(?:[\w.]+=)?)(\S+)`)
+	keyPath = regexp.MustCompile(`(?:key-file |tarn key .*--output |urandom of=|secret generic .*--from-file=(?:[\w.]+=)?)(\S+)`)
 	// outsideCheckout matches paths that do not depend on the working directory.
 	outsideCheckout = regexp.MustCompile(`^(/|~/|\$HOME/)`)
 )
@@ -66,7 +64,7 @@ func TestManualKeepsKeysOutOfTheCheckout(t *testing.T) {
 	}
 }
 
-// The overlays have sample settings, and include the namespace with the keys. Users edit only the overlay appliance.
+// The overlays have sample settings, and include the namespace with the keys.
 func TestManualLeavesTheSampleOverlaysAlone(t *testing.T) {
 	docs, err := markdown.Read(root)
 	if err != nil {
@@ -74,9 +72,7 @@ func TestManualLeavesTheSampleOverlaysAlone(t *testing.T) {
 	}
 	for _, d := range docs {
 		for _, command := range regexp.MustCompile(`kubectl (apply|delete) -k \S*overlays/[\w.-]+`).FindAllString(read(t, filepath.Join(root, d.Path)), -1) {
-			if command != "kubectl apply -k deploy/kubernetes/overlays/appliance" {
-				t.Errorf("%s: %s", d.Path, command)
-			}
+			t.Errorf("%s: %s", d.Path, command)
 		}
 	}
 }
@@ -124,33 +120,6 @@ func TestMakeCleanKeepsKeys(t *testing.T) {
 	}
 }
 
-// Two directories stand for /etc/tarn of the two hosts.
-func TestSecondHostGetsTheKeysAndKeepsItsOwn(t *testing.T) {
-	first, second := t.TempDir(), t.TempDir()
-	const functions = `ssh() { local command="${*:2}"; (eval "${command//"$FIRST"/"$SECOND"}"); }; systemctl() { :; }` + "\n"
-	script := functions + strings.ReplaceAll(strings.Join(commands(t, kmsPage)[secondHostSection], "\n"), "/etc/tarn", first)
-	want := ""
-	for _, keys := range []string{"1-a\n", "1-b\n"} {
-		if err := os.WriteFile(first+"/kms.keys", []byte(keys), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		shell := exec.Command("bash", "-e")
-		shell.Stdin, shell.Env = strings.NewReader(script), append(os.Environ(), "FIRST="+first, "SECOND="+second)
-		if out, err := shell.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
-		want += keys
-		if got := read(t, second+"/kms.keys"); got != want {
-			t.Errorf("the second host has %q, want %q", got, want)
-		}
-	}
-	if info, err := os.Stat(second + "/kms.keys"); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("the copy is %v, %v", info, err)
-	}
-}
-
 func TestEveryKeyProcedureHasATest(t *testing.T) {
-	untested := commands(t, kmsPage)
-	delete(untested, secondHostSection)
-	wantTested(t, kmsPage, "kmsPage", untested)
+	wantTested(t, kmsPage, "kmsPage", commands(t, kmsPage))
 }

@@ -20,7 +20,6 @@ const (
 	outside    = "deploy/systemd/README.md"
 	encryption = "docs/encryption.md"
 	kmsPage    = "docs/kms.md"
-	sharedPage = "docs/shared-certificates.md"
 
 	// buildSection is the section of the guide that runs outside the guests.
 	buildSection = "get-tarn"
@@ -41,6 +40,7 @@ var story = []step{
 	{guide, "add-nodes"},
 	{kmsPage, "with-systemd"},
 	{"", "write-volumes"},
+	{"", "defaults-are-safe"},
 	{encryption, "rotate-the-key-of-the-kms"},
 	{encryption, "replace-the-key-of-a-volume"},
 	{encryption, "restore-a-wrapped-key"},
@@ -52,7 +52,7 @@ var story = []step{
 	{"", "interrupt-the-demo"},
 	{guide, "uninstall-from-a-host"},
 	{"", "demo-from-go-install"},
-	{sharedPage, "install-the-controller"},
+	{"", "install-again"},
 	{outside, "install-without-a-package"},
 	{outside, "switch-to-the-package"},
 }
@@ -120,7 +120,7 @@ func wantTested(t *testing.T, page, constant string, sections map[string][]strin
 			delete(sections, s.name)
 		}
 	}
-	for _, call := range regexp.MustCompile(`\bc\.sectionOf\(`+constant+`, "(.+?)"\)`).FindAllStringSubmatch(read(t, "../k8s/install.go"), -1) {
+	for _, call := range regexp.MustCompile(`\bc\.sectionOf\(`+constant+`, "(.+?)"`).FindAllStringSubmatch(read(t, "../k8s/install.go")+read(t, "../k8s/upgrade.go"), -1) {
 		delete(sections, markdown.Anchor(call[1]))
 	}
 	for anchor, lines := range sections {

@@ -136,6 +136,16 @@ with-systemd() {
   wait-for-tarn
 }
 
+# Only `tarn init` has written the settings, and the volume has no parameter.
+defaults-are-safe() {
+  not runuser -u nobody -- ls /tank/csi
+  nft list ruleset | grep 'dport.* 2049'
+  call Controller/CreateVolume "\"name\": \"plain\", \"volume_capabilities\": [${capability#*:}]"
+  call Controller/DeleteVolume '"volume_id": "tank/plain"'
+  tarn trash list | grep tank/plain
+  tarn trash empty --yes
+}
+
 write-volumes() {
   local -A parameters=([files]='"protocol": "nfs"' [disk]='"protocol": "iscsi"' [pvc-1]='"encryption": "on"')
   local node created published
@@ -242,12 +252,11 @@ demo-from-go-install() {
 }
 
 # A new installation finds the parent, the key and the volumes of the purged installation.
-install-the-controller() {
-  cd /mnt/files/first
-  next
+install-again() {
+  apt install -y /mnt/files/first/tarn_*_amd64.deb
   sed -i '/^#kms:/,/^$/s/^#//' /etc/tarn/tarn.yaml
   systemctl start tarn-kms
-  next <<<$'\n'
+  tarn init --mode controller <<<$'\n'
   keys | cmp - /root/keys
   tarn volumes | grep tank/disk
   volumes-work

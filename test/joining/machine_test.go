@@ -134,7 +134,7 @@ func (m *machine) start() *machine {
 		return m
 	}
 	var err error
-	m.tls, m.id, err = assemble.Identity(c, quiet.Logger())
+	m.tls, m.id, err = assemble.Identity(c)
 	s.must(err)
 	if m.id.CA() == nil && !c.Origin.ListsHosts {
 		s.Fatalf("%s has the shared settings, but no certificate", m.name)
@@ -188,7 +188,6 @@ func (m *machine) stop() {
 		m.cancel()
 		m.loops.Wait()
 		m.cancel = nil
-		m.tls.Close()
 	}
 }
 

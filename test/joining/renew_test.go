@@ -105,7 +105,6 @@ func TestChangedSettingsRestartOnce(t *testing.T) {
 			{oneHost, "[0 0]"},
 			{oneHost + "- {name: c, address: 192.0.2.3, pools: [{name: other}]}", "[0 1]"},
 			{twoHosts, "[1 1]"},
-			{twoHosts + "sharedCertificates: false", "[1 1]"},
 		} {
 			r.announce(step[0])
 			s.pass(syncTime)
@@ -114,7 +113,7 @@ func TestChangedSettingsRestartOnce(t *testing.T) {
 			s.pass(syncTime)
 			s.equal("restarts for "+step[0], []int32{a.restarts.Swap(0), n.restarts.Swap(0)}, step[1])
 		}
-		s.equal("sharedCertificates", a.config.SharedCertificates || n.config.SharedCertificates, false)
+		s.has(a.read("shared.yaml"), `sharedCertificates: "false"`) // 0.6.0 would otherwise accept them again
 	})
 }
 

@@ -76,15 +76,11 @@ func (c *cluster) servesClaims(ctx context.Context) error {
 	if err := c.claims(ctx); err != nil {
 		return err
 	}
-	err = c.acts(ctx,
+	return c.acts(ctx,
 		act{"nothing was forbidden", c.checkPods},
 		act{"kubectl delete -k " + installed, c.uninstall},
 		act{"the keys have survived", c.hasSavedKeys},
 	)
-	if err != nil {
-		return err
-	}
-	return c.servesFromOutside(ctx)
 }
 
 // startsTwoNodes prepares the cluster for a part that runs alone.

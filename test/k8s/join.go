@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"path/filepath"
 )
 
 func (c *cluster) joinStep(title string) act { return c.shellStep("join.sh", title) }
@@ -92,7 +91,7 @@ func (c *cluster) installsWithHosts(ctx context.Context) error {
 func (c *cluster) writeClientImage(ctx context.Context) (string, error) {
 	return c.writeImagesWith(ctx, []image{
 		{name: shell, program: c.program("busybox"), links: tools},
-		{name: "localhost/nfs-read:1", program: filepath.Join(c.built, "nfs-read")},
+		c.clientImage(),
 	})
 }
 

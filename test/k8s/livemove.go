@@ -2,16 +2,20 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"strings"
+
+	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
 
 // movesUnderPods follows the manual from one storage host to two. It then moves the pool to the second host and back, while
 // pods write records there.
 func (c *cluster) movesUnderPods(ctx context.Context) error {
 	return c.acts(ctx,
-		c.sectionOf(sharedPage, "Directory: prepare"),
-		c.sectionOf(sharedPage, "Directory: hosts in the cluster"),
+		act{"the list of hosts in the manual", c.writeHosts},
+		c.script("the chart gets the list", upgradeHosts, ""),
 		act{"both hosts run a controller", c.hasTwoControllers},
 		act{"pods write records on the second node", c.startWriters},
 		c.moveLive(nodeName, lateNode),
@@ -24,6 +28,23 @@ func (c *cluster) movesUnderPods(ctx context.Context) error {
 		act{"every acknowledged record is there", c.lostNoRecord},
 		act{"nothing was forbidden", c.checkPods},
 	)
+}
+
+// upgradeHosts applies hosts.yaml. This cluster has no network for pods and no Services, so the router uses the second host's network.
+const upgradeHosts = `helm upgrade tarn ./tarn-*.tgz --namespace tarn --reset-then-reuse-values --wait --timeout 15m --values hosts.yaml \
+  --set router.hostNetwork=true,router.nodeNames=storage-2,router.keyServiceAddresses=192.0.2.11`
+
+func (c *cluster) writeHosts(context.Context) (string, error) {
+	page, err := os.ReadFile(movePage)
+	if err != nil {
+		return "", err
+	}
+	for _, block := range markdown.Parse(string(page)).Section("set-up-the-directory") {
+		if block.Language == "yaml" {
+			return "", os.WriteFile(c.userFile("hosts.yaml"), []byte(block.Text), 0o644)
+		}
+	}
+	return "", errors.New("the page has no list of hosts")
 }
 
 // deleteLaterPods is a script that leaves only the writers.

@@ -23,7 +23,7 @@ import (
 const limit, suiteLimit = 3 * time.Hour, 24 * time.Hour
 
 func main() {
-	only := flag.String("only", "", "one part: manifests, claims, dead-node, nvme, move, local, router, join, backup, rebind, plugin, import or manual; or e2e or e2e-counts for Kubernetes' own suite")
+	only := flag.String("only", "", "one part: manifests, claims, dead-node, nvme, move, local, router, join, defaults, upgrade, backup, rebind, plugin, import or manual; or e2e or e2e-counts for Kubernetes' own suite")
 	programs := flag.String("programs", "", "folder with Kubernetes' programs: hack/k8s/binaries")
 	built := flag.String("built", "", "folder with this project's programs; work in progress and logs are put there too")
 	backupTools := flag.String("backup-tools", "", "backup, rebind, plugin and manual: folder with restic and rclone: hack/backup-tools")
@@ -71,10 +71,16 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 		return c.run(ctx, c.movesLocalVolumes, c.survivesFrozenKubelet)
 	case "router":
 		c.slowTime = true
-		return c.run(ctx, c.upgradesToRouter, c.servesTwoHosts, c.upgradesOutsideHost)
+		return c.run(ctx, c.addsHost, c.servesTwoHosts)
 	case "join":
 		c.slowTime = true
 		return c.run(ctx, c.switchesToHosts, c.leavesFirstHost, c.recoversKeys, c.installsWithHosts)
+	case "defaults":
+		c.slowTime = true
+		return c.runSelected(ctx, os.Getenv("SCENARIOS"), c.installations())
+	case "upgrade":
+		c.slowTime, c.keepsRoot = true, true
+		return c.runSelected(ctx, os.Getenv("SCENARIOS"), c.upgrades())
 	case "backup":
 		c.slowTime = true
 		return c.run(ctx, c.restoresBackups)
@@ -101,7 +107,7 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 	case "e2e-counts":
 		return s.count(ctx)
 	}
-	return fmt.Errorf("the part %q is unknown: use manifests, claims, dead-node, nvme, move, local, router, join, backup, rebind, plugin, import, manual, e2e or e2e-counts", only)
+	return fmt.Errorf("the part %q is unknown: use manifests, claims, dead-node, nvme, move, local, router, join, defaults, upgrade, backup, rebind, plugin, import, manual, e2e or e2e-counts", only)
 }
 
 // run starts the control plane and runs parts of the test. It keeps the logs on failure.

@@ -21,7 +21,7 @@ var charts = []struct {
 }{
 	{"combined", []string{"combined"}},
 	{"split", []string{"split-nfs", "split-iscsi"}},
-	{"appliance", []string{"appliance"}},
+	{"hosts", []string{"hosts"}},
 }
 
 // takesManifests applies and deletes every set of manifests.
@@ -43,9 +43,6 @@ func (c *cluster) takesManifests(ctx context.Context) error {
 		return err
 	}
 	for _, name := range components {
-		if name == "snapshots" {
-			continue // in the overlays already
-		}
 		if err := c.takes(ctx, "combined with "+name, c.component(name)); err != nil {
 			return err
 		}
@@ -124,7 +121,7 @@ func (c *cluster) takes(ctx context.Context, title string, write func() (string,
 		if err != nil {
 			return "", err
 		}
-		_, err = c.kubectl(ctx, "delete", "--ignore-not-found", "-k", folder) // a token is deleted with its account
+		_, err = c.kubectl(ctx, "delete", "-k", folder)
 		return fmt.Sprintf("%d objects", strings.Count(out, "\n")), err
 	})
 }

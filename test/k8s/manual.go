@@ -32,7 +32,6 @@ const (
 	movePage         = "docs/move-a-pool.md"
 	nvmePage         = "docs/nvme.md"
 	routerPage       = "docs/many-hosts.md"
-	sharedPage       = "docs/shared-certificates.md"
 	snapshotsPage    = "docs/snapshots.md"
 	upgradePage      = "docs/upgrade.md"
 )
@@ -122,13 +121,13 @@ func (c *cluster) sectionOf(path, title string, edits ...string) act {
 }
 
 // shellStep returns a step that calls the function of a file with that title. Its last line of output is the result.
-func (c *cluster) shellStep(file, title string) act {
-	return act{title, func(ctx context.Context) (string, error) {
+func (c *cluster) shellStep(file, title string, args ...string) act {
+	return act{strings.Join(append([]string{title}, args...), " "), func(ctx context.Context) (string, error) {
 		dir, err := filepath.Abs("test/k8s")
 		if err != nil {
 			return "", err
 		}
-		out, err := c.asUser(ctx, fmt.Sprintf(". %q/steps.sh\n. %[1]q/%s\n%s", dir, file, strings.ReplaceAll(title, " ", "-")), "")
+		out, err := c.asUser(ctx, fmt.Sprintf(". %q/steps.sh\n. %[1]q/%s\n%s %s", dir, file, strings.ReplaceAll(title, " ", "-"), strings.Join(args, " ")), "")
 		out = strings.TrimSpace(out)
 		return out[strings.LastIndex(out, "\n")+1:], err
 	}}

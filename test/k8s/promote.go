@@ -13,10 +13,9 @@ import (
 func (c *cluster) returnsOnStandby(ctx context.Context) error {
 	// copied holds the journals from before the last round, by protocol.
 	copied := map[string]string{}
-	const replication = " --set 'controllerConfig.replication.hosts={192.0.2.10},controllerConfig.replication.standby.host=192.0.2.11,controllerConfig.replication.standby.interval=1h'"
 	err := c.acts(ctx,
 		c.script("the second host gets its own pool", fmt.Sprintf("ssh %[1]s truncate -s 8G /run/standby.img; ssh %[1]s zpool create tank /run/standby.img", lateNode), ""),
-		c.script("the chart gets the settings", "helm upgrade tarn ./tarn-*.tgz --namespace tarn --reset-then-reuse-values"+replication, ""),
+		c.script("the chart gets the settings", "sed -i '/storage-2/s/name: tank/&, standbyEvery: 1h/' hosts.yaml\n"+upgradeHosts, ""),
 		act{"both hosts run a controller", c.hasTwoControllers},
 		act{"the writers' journals are saved", func(ctx context.Context) (_ string, err error) {
 			for i := 0; i < len(stories) && err == nil; i++ {

@@ -8,8 +8,12 @@ import (
 // outsideHost has systemd and no kubelet. It takes the name and the address of the second node.
 const outsideHost = lateNode
 
-// upgradesToRouter follows the manual from one storage host to a router with two, while pods write records.
-func (c *cluster) upgradesToRouter(ctx context.Context) error {
+// addsHost follows the manual from one storage host to two, while pods write records.
+func (c *cluster) addsHost(ctx context.Context) error {
+	edits := []string{
+		"{name: tank}", "{name: tank, labels: {media: ssd}}", "{name: vault,", "{name: vault, labels: {media: ssd},",
+		"--create-namespace", "--create-namespace --set csiDriver.storageCapacity=true,metrics.enabled=true,router.replicas=2",
+	}
 	return c.acts(ctx,
 		act{"kube-scheduler", c.startScheduler},
 		c.release(firstVersion),
@@ -18,13 +22,13 @@ func (c *cluster) upgradesToRouter(ctx context.Context) error {
 		act{"the storage host joins", func(ctx context.Context) (string, error) { return c.startNode(ctx, nodeName) }},
 		c.routerStep("prepare the machines"),
 		act{"snapshot-controller", c.startSnapshotController},
-		c.sectionOf(manual, "In a cluster", "--create-namespace", "--create-namespace --set csiDriver.storageCapacity=true,metrics.enabled=true"),
+		act{"a proxy for the routers' Service", c.startProxy},
+		c.routerStep("install the files"),
+		c.sectionOf(machinesPage, "Start with a host in the cluster", edits...),
 		act{"pods write records", func(ctx context.Context) (string, error) { return c.startWritersOn(ctx, nodeName) }},
 		c.routerStep("record the volumes and pods"),
-		c.sectionOf(sharedPage, "Router: prepare the cluster", "worker-1 worker-2", nodeName),
-		c.sectionOf(sharedPage, "Router: with a host in the cluster"),
 		c.routerStep("the node loses its key"),
-		c.sectionOf(sharedPage, "Router: add a host", "'./tarn_*_amd64.deb'", "/root/tarn.deb"),
+		c.sectionOf(machinesPage, "Add a host", edits...),
 		c.routerStep("the node gets its key from the router"),
 		act{"the pods continue", c.keepWriting},
 		act{"every acknowledged record is there", c.lostNoRecord},
@@ -44,7 +48,6 @@ func (c *cluster) servesTwoHosts(ctx context.Context) error {
 		c.routerStep("claims grow on each host"),
 		c.sectionOf(routerPage, "See all hosts", " -it ", " "),
 		c.routerStep("the commands list both hosts"),
-		c.routerStep("join keeps a key that is in use"),
 		c.routerStep("only the leader exports the hosts"),
 		c.routerStep("the leader is killed during 50 creations"),
 		c.routerStep("only the leader exports the hosts"),
@@ -57,20 +60,6 @@ func (c *cluster) servesTwoHosts(ctx context.Context) error {
 		c.routerStep("the routers were refused nothing"),
 		c.routerStep("a cordoned pool gets no volume"),
 		c.routerStep("the empty pool is retired"),
-	)
-}
-
-// upgradesOutsideHost installs Tarn again with sidecars on the second host, and follows the manual to a router. The same
-// commands then make a new installation, which gets a zone.
-func (c *cluster) upgradesOutsideHost(ctx context.Context) error {
-	startRouter := c.sectionOf(sharedPage, "Router: with a host outside the cluster", nodeName, outsideHost, addresses[nodeName], addresses[outsideHost], "=tank", "=vault")
-	return c.acts(ctx,
-		c.routerStep("the chart is uninstalled"),
-		c.routerStep("the second host runs its own sidecars"),
-		startRouter,
-		c.routerStep("the router has replaced the sidecars"),
-		c.routerStep("the chart is uninstalled"),
-		startRouter,
 		c.routerStep("a volume gets the zone of its pool"),
 	)
 }

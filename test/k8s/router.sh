@@ -6,7 +6,7 @@ routers=(-n tarn --selector app.kubernetes.io/component=router)
 
 in-router() { command kubectl -n tarn exec deployment/tarn-router -- /tarn "$@"; }
 router-pods() { kubectl get pods "${routers[@]}" -o jsonpath='{.items[*].metadata.name}'; }
-old-routers-are-gone() { eventually prints '^[^ ]+ [^ ]+$' router-pods; }
+old-routers-are-gone() { eventually prints '^$' kubectl get pods "${routers[@]}" -o jsonpath='{..deletionTimestamp}'; }
 upgrade() {
   helm upgrade tarn ./tarn-*.tgz --namespace tarn --reset-then-reuse-values --wait --timeout 15m "$@" >&2
   old-routers-are-gone
@@ -65,8 +65,15 @@ SCRIPT
   ssh storage-1 "${BASH_SOURCE[0]%/*}/../../hack/k8s/pod-network"
 }
 
+install-the-files() {
+  ssh storage-2 apt install -y /root/tarn.deb </dev/null >&2 &
+  ssh storage-1 ctr -n k8s.io images import - <tarn-1.0.0.oci.tar >&2
+  wait $!
+}
+
 volumes-and-pods() {
   kubectl get pv -o yaml
+  kubectl get storageclasses -o jsonpath='{.items[*].metadata.uid}'
   kubectl get pods -o jsonpath='{.items[*].metadata.uid} {.items[*].status.containerStatuses[*].containerID}'
 }
 record-the-volumes-and-pods() { volumes-and-pods >before.txt; }
@@ -74,16 +81,7 @@ no-volume-or-pod-has-changed() { volumes-and-pods | diff before.txt -; }
 
 the-node-loses-its-key() { ssh storage-1 rm /var/lib/tarn/fetched-key.json; }
 
-# route-service stands in for kube-proxy.
-route-service() {
-  old-routers-are-gone
-  service=$(kubectl -n tarn get service router-keys -o jsonpath='{.spec.clusterIP} tcp dport {.spec.ports[0].port}')
-  address=$(kubectl get pods "${routers[@]}" -o jsonpath='{.items[0].status.podIP}')
-  ssh storage-1 nft "insert rule ip pods services ip daddr $service dnat to $address"
-}
-
 the-node-gets-its-key-from-the-router() {
-  route-service
   key=$(ssh storage-2 tarn key storage-1)
   eventually ssh storage-1 grep -q "$key" /var/lib/tarn/fetched-key.json
 }
@@ -142,16 +140,6 @@ the-commands-list-both-hosts() {
   for command in volumes check top; do
     prints 'tank.*vault|vault.*tank' in-router "$command"
   done
-}
-
-join-keeps-a-key-that-is-in-use() {
-  tarn key --create --master-key-file other.key >&2
-  {
-    kubectl -n tarn get secret tarn-directory-host -o yaml
-    echo ---
-    kubectl create secret generic other --from-file=master.key=other.key --dry-run=client -o yaml
-  } | not ssh storage-2 tarn join --router 2>refusal.txt
-  grep -o "volume vault/.* is in use with this host's key" refusal.txt
 }
 
 provisioner-lease() { kubectl -n tarn get lease io-github-tarn-csi -o jsonpath='{.spec.holderIdentity}'; }
@@ -220,8 +208,8 @@ the-routers-were-refused-nothing() {
 }
 
 a-cordoned-pool-gets-no-volume() {
-  sed -i 's/name: vault, hosts/name: vault, cordoned: true, hosts/' pools.yaml
-  upgrade --values pools.yaml
+  sed -i 's/name: vault,/name: vault, cordoned: true,/' hosts.yaml
+  upgrade --values hosts.yaml
   binds cordon 8 any-nfs
   prints '^8 tank$' pools-of cordon
 }
@@ -229,48 +217,19 @@ a-cordoned-pool-gets-no-volume() {
 the-empty-pool-is-retired() {
   kubectl delete pods,volumesnapshots,pvc --all --wait=false >&2
   eventually prints '^$' kubectl get pv,volumesnapshotcontents -o name
+  in-router trash empty --yes >&2
   prints '^$' datasets
   prints '^$' kubectl -n tarn get leases --selector tarn-csi.github.io/placement -o name
-  sed -i /vault/d pools.yaml
-  upgrade --values pools.yaml --set retiredPools=vault
+  sed -i /vault/d hosts.yaml
+  upgrade --values hosts.yaml --set retiredPools=vault
   in-router check >&2
 }
 
-the-chart-is-uninstalled() {
-  helm uninstall tarn --namespace tarn --cascade foreground --wait --timeout 15m >&2
-  # Helm 4 counts an object that its watch has not reported yet as deleted (pkg/kube/statuswait.go).
-  kubectl -n tarn wait --for=delete daemonsets,deployments,statefulsets --selector app.kubernetes.io/instance=tarn --timeout 15m >&2
-  kubectl -n tarn delete secret tarn-master-key --ignore-not-found >&2
-}
-
-# Only now does the host get a route to the API server.
-the-second-host-runs-its-own-sidecars() {
-  helm upgrade --install tarn ./tarn-*.tgz --namespace tarn --set controller.enabled=false,portalHints=192.0.2.11 >&2
-  ssh storage-2 bash -e <<'SCRIPT'
-set -- /sys/class/net/en* # udev has renamed only the interface that was down
-ip link set "${1##*/}" up
-ip address replace 10.99.0.15/24 dev "${1##*/}"
-ln -sf /mnt/k8s-*/csi-* /usr/local/bin
-sed -i '/^directory:/,$d' /etc/tarn/tarn.yaml
-SCRIPT
-  kubectl -n tarn get secret tarn-controller-token -o yaml | ssh storage-2 tarn join https://10.99.0.1:443
-  binds before 1 tarn-ext4
-}
-
-the-router-has-replaced-the-sidecars() {
-  not ssh storage-2 pgrep ^csi-
-  prints '^$' ssh storage-2 find /etc/systemd/system /etc/tarn -name 'tarn-sidecar@*' -o -name 'cluster-*'
-  prints '^$' ssh storage-2 ss -Hltn sport 19806
-  binds after 1 tarn-ext4
-  each-claim-has-exactly-one-volume
-}
-
 a-volume-gets-the-zone-of-its-pool() {
-  route-service
   kubectl label node storage-1 topology.kubernetes.io/zone=a >&2
-  upgrade --set nodeConfig.zoneFromLabel=true
+  sed -i 's/name: tank,/name: tank, zone: a,/' hosts.yaml
+  upgrade --values hosts.yaml
   await jsonpath='{.spec.drivers[0].topologyKeys[0]}=topology.kubernetes.io/zone' csinode/storage-1
-  upgrade --set-json 'router.pools=[{"name": "vault", "hosts": ["192.0.2.11"], "labels": {"media": "ssd"}, "zone": "a"}]'
   { claim zoned ssd; pod zoned 'echo hello >/data/zoned/file' zoned=zoned; } | apply
   await jsonpath='{.status.phase}=Succeeded' pod/zoned
   prints '^a$' kubectl get pv "$(placed zoned | cut -d/ -f2)" -o jsonpath='{.spec.nodeAffinity..values[0]}'

@@ -52,10 +52,11 @@ func WaitReady(t *testing.T, g *Guest, endpoint string) {
 	})
 }
 
-// DirectNode has the flags of a node without a directory. FollowingNode adds the directory.
+// DirectNode has the flags of a node without a list of hosts. FollowingNode adds the list.
 const (
 	DirectNode    = "--mode node --node-name node-1 --address " + StorageAddress
-	FollowingNode = DirectNode + " --directory-cert-dir /mnt/setup/certs/node --directory-server " + StorageAddress + " --directory-server " + SecondAddress
+	FollowingNode = DirectNode + " --config " + nodeList
+	nodeList      = "/var/lib/tarn/hosts.yaml"
 )
 
 // StartNode starts the node's daemon, with DiskProtocol enabled.

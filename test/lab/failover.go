@@ -67,9 +67,9 @@ func NewFailoverCluster(t *testing.T, disksOfHost int) *FailoverCluster {
 	return c
 }
 
-// describe adapts the page's description of a pair, in a list of hosts or in ha.yaml.
+// Describe adapts the page's description of a pair, in a list of hosts or in ha.yaml.
 // TARN_HA_TIMEOUT sets the cluster's timeout. TARN_CACHES=on leaves the volatile caches on.
-func (c *FailoverCluster) describe(lines []string) string {
+func (c *FailoverCluster) Describe(lines []string) string {
 	text := strings.Join(lines, "\n")
 	replace := func(key, with string) { text = regexp.MustCompile(`(?m)^( *)`+key+`:.*`).ReplaceAllString(text, with) }
 	replace("witness", "$0\n${1}watchdog: softdog\n${1}timeout: "+cmp.Or(os.Getenv("TARN_HA_TIMEOUT"), "10s"))
@@ -83,7 +83,7 @@ func (c *FailoverCluster) describe(lines []string) string {
 }
 
 // HostList returns the pair's list of hosts.
-func (c *FailoverCluster) HostList() string { return c.describe(c.Lines("set-up", 1)) }
+func (c *FailoverCluster) HostList() string { return c.Describe(c.Lines("set-up", 1)) }
 
 // SetUp follows the page's steps without Kubernetes. The second host gets its KMS from the join.
 func (c *FailoverCluster) SetUp() {
@@ -91,24 +91,6 @@ func (c *FailoverCluster) SetUp() {
 	c.First.Write(ConfigFile, "mode: controller", KMSSetting, HTTPSetting, diskSettings+c.HostList())
 	c.Second.Write(ConfigFile, HTTPSetting)
 	c.Follow(c.First, "set-up-without-kubernetes", 0)
-}
-
-// SetUpWithSharedCertificates sets up a pair from ha.yaml. It gives the node its keys, and starts the workload but not Tarn there.
-func (c *FailoverCluster) SetUpWithSharedCertificates() {
-	c.Install()
-	for _, g := range []*Guest{c.Node, c.First} {
-		g.Write("/etc/tarn/ha.yaml", c.describe(c.SharedPageLines("pair-describe-the-hosts", 0)))
-	}
-	c.Follow(c.Node, sharedPage+"pair-on-the-witness", 0)
-	c.First.Sh("echo " + Quote(KMSSetting+"\n"+HTTPSetting) + " >>" + ConfigFile)
-	c.First.Sh(StartKMS + "cp /etc/tarn/kms.keys /mnt/setup; sync -f /mnt/setup")
-	c.Second.Sh("install -m 600 /mnt/setup/kms.keys /etc/tarn; systemctl enable --now tarn-kms")
-	c.Follow(c.First, sharedPage+"pair-on-the-first-host", 0)
-	c.Follow(c.Second, sharedPage+"pair-on-the-second-host", 0)
-
-	c.First.Sh("tarn key node-1 --output /mnt/setup/node.key; mkdir /mnt/setup/certs; cp -r /var/lib/tarn/certs/node /mnt/setup/certs; sync -f /mnt/setup")
-	c.Node.Sh("systemctl start iscsid; modprobe nfs; install -D -m 600 /mnt/setup/node.key /var/lib/tarn/node.key")
-	c.StartWriterProgram()
 }
 
 // Settle waits until both hosts have the pool's data, and finds the active host.

@@ -2,7 +2,37 @@
 
 package lab
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+
+	"github.com/tarn-csi/tarn/test/poll"
+)
+
+// Enlist joins the second host and the node by tokens from the first host, with a version of Tarn. It starts no daemon for
+// good, and changes no configuration, because each machine then has the list in its own file, as the chart's pods do.
+// The node's certificate goes to the guest nodeOn, unless that is nil.
+func (m *Trio) Enlist(tarn string, nodeOn *Guest) {
+	m.T.Helper()
+	const settings = " --config /run/enlist.yaml"
+	m.Storage.Write("/run/enlist.yaml", "mode: controller", "protocols: nfs", "hosts:",
+		"- {name: "+m.Storage.Name+", address: "+StorageAddress+", pools: [{name: absent}]}",
+		"- {name: "+m.Standby.Name+", address: "+SecondAddress+", pools: [{name: absent}]}")
+	StartProgram(m.Storage, tarn, strings.Fields(settings)...)
+	join := func(g *Guest, machine string) {
+		var token string
+		poll.Retry(m.T, "an invitation", func() (err error) {
+			token, err = m.Storage.Try(tarn + " machines invite " + machine + settings)
+			return err
+		})
+		g.Sh(tarn + " join --start=false --config /run/joined.yaml " + token + "; rm /run/joined.yaml /var/lib/tarn/shared.yaml; sync")
+	}
+	join(m.Standby, m.Standby.Name)
+	if nodeOn != nil {
+		join(nodeOn, "node-1 --role node --at "+map[*Guest]string{m.Node: NodeAddress, m.Storage: StorageAddress}[nodeOn]+":9812")
+	}
+	StopDaemon(m.Storage, "TERM")
+}
 
 // InviteNode joins the node, and starts the workload there.
 func (c *Cluster) InviteNode(holder *Guest) {

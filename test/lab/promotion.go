@@ -3,7 +3,6 @@
 package lab
 
 import (
-	"slices"
 	"strings"
 )
 
@@ -27,8 +26,8 @@ func (c *ReplicaCluster) Promotion() {
 	for _, v := range c.Volumes {
 		c.Node.Sh(Stamp(v, "copied"))
 	}
-	example := c.SharedPageLines("replication", 1)
-	c.Restart(c.First, strings.Join(example[slices.Index(example, "replication:"):], "\n"))
+	c.StandbyHost = c.Second
+	c.Restart(c.First)
 	WaitReady(c.T, c.First, "")
 	c.Follow(c.First, "keep-a-standby", 1)
 	c.Follow(c.Second, "keep-a-standby", 2)
@@ -47,7 +46,7 @@ func (c *ReplicaCluster) Promotion() {
 	c.Follow(c.Second, "promote-the-standby", 0)
 	c.Storage, c.Standby = c.Second, c.First
 
-	c.StartNode(c.nodeFlags())
+	c.StartNode(FollowingNode)
 	for _, v := range c.Volumes {
 		if status := c.Eventually(c.Node, "grep . /run/"+v.Name+".status"); status == "0" {
 			c.T.Fatalf("the old mount of %s has accepted a write", v.Name)
@@ -61,7 +60,7 @@ func (c *ReplicaCluster) Promotion() {
 	c.First.Sh(CutReplication)
 	StartDaemon(c.First)
 	WaitReady(c.T, c.First, "")
-	c.RestartNode(c.nodeFlags())
+	c.RestartNode(FollowingNode)
 	for _, v := range c.Volumes {
 		c.Detach(v)
 		c.Attach(v)

@@ -10,16 +10,19 @@ const ReleasedTarn = "bin/tarn-0.6.0"
 // InstallReleasedTarn is like InstallTarn, for version 0.6.0.
 var InstallReleasedTarn = strings.Replace(InstallTarn, "build/failover/", "build/failover-0.6.0/", 1)
 
-// JoinReleasedRouter is a script that gives a host the Secrets of a router with shared certificates.
-const JoinReleasedRouter = `{ echo data:; for file in /mnt/setup/{certs/host/*,master.key}; do echo "  ${file##*/}: $(base64 -w 0 $file)"; done; } | tarn join --router`
+// HostsOfTank lists the addresses of both hosts, for the settings with which 0.6.0 needs no list of hosts.
+const HostsOfTank = "[" + StorageAddress + ", " + SecondAddress + "]"
 
-// sharedPage precedes the sections with the setups that copy their keys and certificates.
-const sharedPage = "shared-certificates.md#"
-
-// SharedPageLines is like Lines, but reads sharedPage.
-func (c *Cluster) SharedPageLines(section string, n int) []string {
-	c.T.Helper()
-	return c.Lines(sharedPage+section, n)
+// RefusesUpgrade expects that the package refuses a machine, and that its daemon keeps running.
+func (c *Cluster) RefusesUpgrade(g *Guest) {
+	const state = "systemctl show --value -p MainPID tarn; cksum /usr/bin/tarn; dpkg-query -W -f '${Status}' tarn"
+	before := g.Sh(state)
+	if _, err := g.Try(InstallPackage); err == nil || !strings.Contains(err.Error(), "Switch to the list of hosts") {
+		c.T.Fatalf("the upgrade of %s gives %v, want a refusal with the step", g.Name, err)
+	}
+	if after := g.Sh(state); after != before {
+		c.T.Fatalf("the refusal has changed %s from\n%s\nto\n%s", g.Name, before, after)
+	}
 }
 
 // UpgradePackage follows the manual, and expects that the daemon then runs the new version.
@@ -32,7 +35,7 @@ func (c *Cluster) UpgradePackage(g *Guest) {
 	}
 }
 
-// WithSharedCertificate returns a command for the node that succeeds while the hosts accept the nodes' shared certificate.
+// WithSharedCertificate returns a command for a node with 0.6.0 that succeeds while the hosts accept the nodes' shared certificate.
 func (c *Cluster) WithSharedCertificate() string {
 	c.Node.Write("/run/old.yaml", "mode: node", "stateDir: /run/old", "portalHints: "+HostsOfTank, "directory: {certDir: /mnt/setup/certs/node, servers: "+HostsOfTank+"}")
 	return "tarn directory --config /run/old.yaml"

@@ -21,8 +21,10 @@ type ReplicaCluster struct {
 	Cluster
 	// CanEncrypt is false if the guests' OpenZFS must not send encrypted volumes.
 	CanEncrypt bool
-	// IsRouted makes the hosts accept routers, and gives the second host a pool of its own.
-	IsRouted bool
+	// HasSecondPool gives the second host a pool of its own.
+	HasSecondPool bool
+	// StandbyHost is the host for which Configure sets standbyEvery. It can be nil.
+	StandbyHost *Guest
 }
 
 // NewReplicaCluster describes the three machines, and boots none.
@@ -42,7 +44,7 @@ func NewReplicaCluster(t *testing.T) *ReplicaCluster {
 		t.Fatal(err)
 	}
 	c.Page = markdown.Parse(string(text))
-	c.AdaptNames("--to storage-1", "--to "+StorageAddress, "--to storage-2", "--to "+SecondAddress) // only the list of hosts has names
+	c.AdaptNames()
 	return c
 }
 
@@ -51,22 +53,23 @@ func (c *ReplicaCluster) ZpoolOf(g *Guest) string {
 	return map[*Guest]string{c.First: "tank", c.Second: "vault"}[g]
 }
 
+// HostList returns the list of hosts, with a line for each host.
+func (c *ReplicaCluster) HostList() string {
+	list := "hosts:"
+	for _, g := range []*Guest{c.First, c.Second} {
+		pools := fmt.Sprintf("{name: tank, parent: %s/csi, addresses: [%s]%s}", c.ZpoolOf(g), c.AddressOf(g), map[*Guest]string{c.StandbyHost: ", standbyEvery: 1h"}[g])
+		if c.HasSecondPool && g == c.Second {
+			pools += ", {name: second, parent: vault/second}"
+		}
+		list += fmt.Sprintf("\n- {name: %s, address: %s, pools: [%s]}", g.Name, c.AddressOf(g), pools)
+	}
+	return list
+}
+
 // Configure writes the configuration of a host, with some lines added.
 func (c *ReplicaCluster) Configure(g *Guest, lines ...string) {
-	if c.IsRouted {
-		lines = append(lines, "router: {port: 9802}")
-	}
-	if c.IsRouted && g == c.Second {
-		lines = slices.Insert(lines, 0, "- {name: second, parent: vault/second, addresses: ["+SecondAddress+"]}")
-	}
-	text := fmt.Sprintf(`mode: controller
-httpAddress: "9805"
-kms: [{name: local, endpoint: "unix:///run/tarn/kms.sock"}]
-directory: {address: "9806", servers: [%s, %s], certDir: /mnt/setup/certs/host}
-pools:
-- {name: tank, parent: %s/csi, addresses: [%s]}
-%s`, StorageAddress, SecondAddress, c.ZpoolOf(g), c.AddressOf(g), strings.Join(lines, "\n"))
-	g.Sh("mkdir -p /etc/tarn; echo " + Quote(diskSettings+text) + " >/etc/tarn/tarn.yaml")
+	g.Sh("mkdir -p /etc/tarn")
+	g.Write(ConfigFile, append([]string{diskSettings + "mode: controller", HTTPSetting, `kms: [{name: local, endpoint: "unix:///run/tarn/kms.sock"}]`, "kmsKeyFile: " + KMSKeyFile, c.HostList()}, lines...)...)
 }
 
 // Restart restarts the daemon of a host with some lines added to its configuration.
@@ -80,7 +83,7 @@ func (c *ReplicaCluster) Restart(g *Guest, lines ...string) {
 func (c *ReplicaCluster) startServers(g *Guest, zpool string) {
 	g.Sh(jumboFrames + KeepState + zpool + "\nhack/vm/services start nfs lio; ln -sf $PWD/bin/tarn /usr/local/bin; install -m 600 /mnt/setup/{master.key,kms.keys} /var/lib/tarn")
 	g.Start("bin/tarn", "kms", "serve", "--key-file", KMSKeyFile, "--endpoint", "unix:///run/tarn/kms.sock")
-	c.Configure(g, c.SharedPageLines("replication", 0)...)
+	c.Configure(g)
 }
 
 // BootAgain brings a host that has lost power up to the start of Tarn.
@@ -89,18 +92,20 @@ func (c *ReplicaCluster) BootAgain(g *Guest) {
 	c.startServers(g, "zpool import -f "+c.ZpoolOf(g))
 }
 
-// PrepareHosts boots all machines, and brings both hosts up to the start of Tarn.
-func (c *ReplicaCluster) PrepareHosts() {
+// PrepareHosts boots all machines, and brings both hosts up to the start of a version of Tarn.
+func (c *ReplicaCluster) PrepareHosts(tarn string) {
 	c.BootAll(c.Guests()...)
-	c.EquipHosts()
+	c.EquipHosts(tarn, c.Node)
 }
 
-// EquipHosts is like PrepareHosts, for hosts that have booted.
-func (c *ReplicaCluster) EquipHosts() {
-	c.First.Sh("bin/tarn cert --dir /mnt/setup/certs; bin/tarn key --create; bin/tarn key node-1 --output /mnt/setup/node.key; bin/tarn kms rotate --key-file " + KMSKeyFile +
+// EquipHosts is like PrepareHosts, for hosts that have booted. nodeOn is as for Enlist.
+func (c *ReplicaCluster) EquipHosts(tarn string, nodeOn *Guest) {
+	c.First.Sh("bin/tarn key --create; bin/tarn key node-1 --output /mnt/setup/node.key; bin/tarn kms rotate --key-file " + KMSKeyFile +
 		"; cp -p /var/lib/tarn/{master.key,kms.keys} /mnt/setup; sync")
 	c.startServers(c.First, "zpool create tank vda; zfs create tank/csi")
 	c.startServers(c.Second, "zpool create -o ashift=12 vault vda")
+	c.hosts = c.HostList()
+	c.Enlist(tarn, nodeOn)
 	c.CanEncrypt = !strings.HasPrefix(c.First.Sh("cat /sys/module/zfs/version"), "2.1.")
 }
 

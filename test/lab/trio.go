@@ -4,6 +4,7 @@ package lab
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -16,16 +17,18 @@ const SecondAddress = "192.0.2.3"
 // jumboFrames is a script that saves the emulated machines most of their work per byte.
 const jumboFrames = "ip link set eth0 mtu 9000\n"
 
-// DirectorySetting makes a host serve the directory with the certificates of PrepareFirstHost.
-const DirectorySetting = `directory: {address: "9806", servers: [` + StorageAddress + `, ` + SecondAddress + `], certDir: /mnt/setup/certs/host}`
-
-// hostConfig is the configuration of both storage hosts. The pool tank is on the shared disk.
-const hostConfig = `mode: controller
-` + DirectorySetting + `
-pools:
-- {name: tank, parent: tank/csi, addresses: [` + StorageAddress + `, ` + SecondAddress + `]}
-- {name: left, parent: left/csi, addresses: [` + StorageAddress + `, ` + SecondAddress + `]}
-- {name: right, parent: right/csi, addresses: [` + StorageAddress + `, ` + SecondAddress + `]}
+// hostList describes the hosts of a trio. The pool tank is on the shared disk, and each host has another pool of its own.
+const hostList = `hosts:
+- name: %s
+  address: ` + StorageAddress + `
+  pools:
+  - {name: tank}
+  - {name: left}
+- name: %s
+  address: ` + SecondAddress + `
+  pools:
+  - {name: tank}
+  - {name: right}
 `
 
 // Trio is a node and two storage hosts that share a disk. The storage host of the pair is the
@@ -33,6 +36,8 @@ pools:
 type Trio struct {
 	Pair
 	Standby *Guest
+	// hosts is the list of hosts that PrepareNode gives to the node.
+	hosts string
 	// commands and answers are the input and output of the program in ./writer.
 	commands io.Writer
 	answers  chan string
@@ -44,16 +49,18 @@ func NewTrio(t *testing.T) *Trio {
 	dir := t.TempDir()
 	setup := filepath.Join(dir, "setup")
 	disk := filepath.Join(dir, "pool.img")
-	if err := errors.Join(os.Mkdir(setup, 0o700), os.WriteFile(filepath.Join(setup, "tarn.yaml"), []byte(hostConfig), 0o600),
-		os.WriteFile(disk, nil, 0o600), os.Truncate(disk, 4<<30)); err != nil {
+	if err := errors.Join(os.Mkdir(setup, 0o700), os.WriteFile(disk, nil, 0o600), os.Truncate(disk, 4<<30)); err != nil {
 		t.Fatal(err)
 	}
 	host := func(name, id string) *Guest {
 		return NewGuest(t, name, "--shared-disk", disk, "--disk", filepath.Join(dir, name+".img")+":256M", "--disk", "1G", "--share", setup, "--net", dir+":"+id)
 	}
-	return &Trio{Standby: host("host-b", "3"), Pair: Pair{
+	m := &Trio{Standby: host("host-b", "3"), Pair: Pair{
 		T: t, NodeID: "node-1@" + NodeAddress, Storage: host("host-a", "1"), Node: NewGuest(t, "node", "--share", setup, "--net", dir+":2"),
 	}}
+	m.hosts = fmt.Sprintf(hostList, m.Storage.Name, m.Standby.Name)
+	m.Node.Must(os.WriteFile(filepath.Join(setup, "tarn.yaml"), []byte("mode: controller\n"+m.hosts), 0o600))
+	return m
 }
 
 // BootAll boots several guests at once.
@@ -72,10 +79,10 @@ func (m *Trio) BootAll(guests ...*Guest) {
 	}
 }
 
-// PrepareFirstHost creates the keys and certificates of all machines, and the pools tank and left.
+// PrepareFirstHost creates the CHAP keys of all machines, and the pools tank and left.
 func (m *Trio) PrepareFirstHost() {
 	m.T.Helper()
-	m.Storage.Sh("bin/tarn cert --dir /mnt/setup/certs; bin/tarn key --create; bin/tarn key node-1 --output /mnt/setup/node.key; cp -p /var/lib/tarn/master.key /mnt/setup; sync")
+	m.Storage.Sh("bin/tarn key --create; bin/tarn key node-1 --output /mnt/setup/node.key; cp -p /var/lib/tarn/master.key /mnt/setup; sync")
 	PrepareHost(m.Storage)
 	m.Storage.Sh("zpool create -o multihost=on -o cachefile=none tank vda; zfs create tank/csi; zpool create left vdc; zfs create left/csi")
 }
@@ -84,6 +91,7 @@ func (m *Trio) PrepareFirstHost() {
 func (m *Trio) PrepareNode() {
 	m.T.Helper()
 	m.Node.Sh(jumboFrames + "hack/vm/services start iscsi; modprobe nfs; install -D -m 600 /mnt/setup/node.key /var/lib/tarn/node.key")
+	m.Node.Write(nodeList, m.hosts)
 	m.StartWriterProgram()
 }
 

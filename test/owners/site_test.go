@@ -98,8 +98,7 @@ func (s *site) startHost(t *testing.T) {
 	}.ForRouters()
 	machine.Calls.HandleCommands(t.Context(), commands)
 	machine.Start(directory.Online)
-	s.write(t, "router.yaml", fmt.Sprintf("mode: router\nrunDir: %s\ndirectory: {certDir: %s}\nrouter: {pools: [{name: tank, hosts: [%q]}]}\n",
-		machines.CertDir, machines.Config.Directory.CertDir, machine.Address))
+	s.write(t, "router.yaml", machines.RouterSettings())
 }
 
 // takeOver only remembers which driver has a dataset. Package mover has its own tests.

@@ -69,7 +69,7 @@ func healthy() *state {
 		pool:       report.Pool{Name: "tank", State: "ONLINE", UsedBytes: 89, AvailableBytes: 11},
 		volume:     report.Volume{Entry: report.Entry{ID: "tank/data", Protocol: "cable", Ephemeral: true, Owner: volume.Owner{Namespace: "shop", Pod: "web"}}},
 		replica:    report.Replica{Pool: "tank", Role: report.RoleActive, Host: "b", Synced: now.Add(-2 * time.Hour), IntervalSeconds: 3600, HeldBytes: 2, AvailableBytes: 11},
-		standby:    status.Standby{Host: "b", Interval: time.Hour},
+		standby:    status.Standby{Host: "b", Pools: []string{"tank"}, Interval: time.Hour},
 		damage:     status.Damage{Pool: "tank", Zpool: "vault"},
 		risk:       status.Risk{Subject: "sync of vault/csi", Pool: "tank", Summary: "sync disabled", Cause: "the cause"},
 		failover: status.Failover{
@@ -263,7 +263,6 @@ var table = []row{
 	{"StandbyNeedsAttention", warning, "replication of pool tank needs attention", ofHost, func(s *state) { s.replica.Concerns = []string{"the cause"} }},
 	{"StandbyStale", warning, "replication of pool tank is late", ofHost, func(s *state) { s.replica.Synced = time.Now().Add(-3 * time.Hour) }},
 	{"StandbyHoldsSpace", warning, "replication of pool tank holds space", ofHost, func(s *state) { s.replica.HeldBytes = 3 }},
-	{"StandbyNotRunning", warning, "standby not running", ofHost, func(s *state) { s.standby.LacksHost = true }},
 	{"StandbyNotRunning", warning, "replication of pool tank is late", ofHost, oldCopy("a", true)},
 	{"StandbyNotRunning", warning, "replication of pool tank is late", ofHost, oldCopy("b", false)},
 

@@ -178,7 +178,7 @@ func (r row) wantBehindRouter(t *testing.T) {
 	link.Method[any, []check.Finding]("Check").Handle(h.Calls, func(context.Context, any) ([]check.Finding, error) { return nil, nil })
 	h.Start(directory.Online)
 
-	set := hosts.New(hosts.Config{Driver: site.Config.DriverName, Routing: site.Config.Routing, Name: "router", TLS: site.Certificate(certs.RouterDir).Client, Log: quiet.Logger()})
+	set := hosts.New(hosts.Config{Driver: site.Config.DriverName, Routing: site.Config.Routing, Name: "router", TLS: site.Certificate(certs.Router).Client, Log: quiet.Logger()})
 	p := view.NewPoller(view.Config{Hosts: set, IsLeader: always(true), Log: quiet.Logger()})
 	var loops sync.WaitGroup
 	t.Cleanup(func() { loops.Wait(); set.Close() })

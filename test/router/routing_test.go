@@ -137,7 +137,7 @@ func TestAGroupSnapshotCoversOnePool(t *testing.T) {
 // gRPC refuses a large response with RESOURCE_EXHAUSTED, which would look like a full pool.
 func TestAFailureOfTheConnectionIsNeverFinal(t *testing.T) {
 	s, a, _ := twoHosts(t)
-	conn, err := link.Dial(a.CallAddress, s.Certificate(certs.RouterDir).Client(a.CallAddress))
+	conn, err := link.Dial(a.CallAddress, s.Certificate(certs.Router).Client(a.CallAddress))
 	must(t, err)
 	defer conn.Close()
 	_, err = csi.NewControllerClient(conn).CreateVolume(t.Context(), request("v", ""), grpc.MaxCallRecvMsgSize(1))

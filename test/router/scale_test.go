@@ -66,12 +66,12 @@ func startFleet(t *testing.T) *fleet {
 		retry.Sleep(r.Context(), apiTime)
 		f.cluster.ServeHTTP(w, r)
 	}))
-	settings := fmt.Sprintf("mode: router\ndriverName: %s\nkubeconfig: %s\ndirectory: {certDir: %s}\nrouter:\n  pools:\n", f.Config.DriverName, api, f.Config.Directory.CertDir)
 	for i := range hostCount {
-		h := f.simulate(fmt.Sprint("pool-", i), volumesPerHost)
-		f.hosts, settings = append(f.hosts, h), settings+fmt.Sprintf("  - {name: %s, hosts: [%q]}\n", h.pool.Name, h.Address)
+		f.hosts = append(f.hosts, f.simulate(fmt.Sprint("pool-", i), volumesPerHost))
 	}
 	dir := t.TempDir()
+	f.Config.StateDir = dir + "/state"
+	settings := f.RouterSettings() + "kubeconfig: " + api
 	must(t, os.WriteFile(dir+"/router.yaml", []byte(settings), 0o600))
 	f.daemon = &realdaemon.Daemon{Dir: dir, Args: []string{"--config", dir + "/router.yaml", "--log-level", "info"}}
 	t.Cleanup(f.daemon.Kill)
@@ -97,7 +97,7 @@ func median(values []float64) float64 { return slices.Sorted(slices.Values(value
 // measureCalls alternates between a call through the router and the same call straight to a host.
 func (f *fleet) measureCalls() {
 	t, ctx, address := f.t, f.t.Context(), f.hosts[0].CallAddress
-	conn, err := link.Dial(address, f.Certificate(certs.RouterDir).Client(address))
+	conn, err := link.Dial(address, f.Certificate(certs.Router).Client(address))
 	must(t, err)
 	defer conn.Close()
 	compare := func(name string, limit float64, call func(c csi.ControllerClient, pool string) (any, error)) {

@@ -92,8 +92,8 @@ type client struct {
 func (s *site) startRouter() client { return s.startRouterIn(storage.New(s.t).Dir("")) }
 
 func (s *site) startRouterIn(dir string) client {
-	t, c := s.t, s.Config
-	c.Endpoint, c.RunDir, c.StateDir, c.Routing.Pools = "unix://"+dir+"/csi.sock", dir, dir, slices.Clone(c.Routing.Pools)
+	t, c := s.t, s.Joined(dir)
+	c.Endpoint, c.RunDir = "unix://"+dir+"/csi.sock", dir
 	must(t, c.Complete())
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

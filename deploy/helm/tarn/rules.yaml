@@ -56,25 +56,8 @@ common:
       nvmePort: *optionalPort
       multipath: *bool
       chap: {form: word, optional: true, words: [derived, secrets, none], want: 'derived, secrets or none'}
-- &servers
-  form: list
-  split: true
-  required: true
-  want: the address of each host that can have the pool
-  item: &server {form: server, min: 1, max: 65535, want: 'the address or name of a storage host with an optional port, such as 192.0.2.10:9806'}
 - &segment {form: text, match: '[A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?', want: '1 to 63 letters, digits, "-", "_" and ".", such as zone-a'}
 - &label {form: text, quoted: true, match: '[A-Za-z0-9]([\w./-]{0,61}[A-Za-z0-9])?', want: '1 to 63 letters, digits, "-", "_", "." and "/", with a letter or digit at both ends'}
-- &routedPools
-  form: list
-  item:
-    form: map
-    needs: [name, hosts]
-    keys:
-      name: *poolName
-      hosts: *servers
-      labels: &labels {form: map, names: *label, others: *label}
-      zone: &zone {<<: *segment, optional: true, quoted: true}
-      cordoned: *bool
 - &standbyInterval {form: duration, min: 10, max: 604800, want: a duration from 10s to 7d}
 - &machineName {<<: *name, never: '\.[.-]|-\.'}
 - &hosts
@@ -96,7 +79,8 @@ common:
         item:
           form: map
           needs: [name]
-          keys: {<<: *poolKeys, labels: *labels, zone: *zone, cordoned: *bool, standbyEvery: *standbyInterval}
+          keys: {<<: *poolKeys, labels: {form: map, names: *label, others: *label}, zone: {<<: *segment, optional: true, quoted: true},
+            cordoned: *bool, standbyEvery: *standbyInterval}
       failover:
         form: map
         keys:
@@ -160,7 +144,7 @@ common:
       name:
         form: text
         match: '[A-Za-z_][\w.-]*'
-        never: '^(DRIVER_NAME|KEY_SECRETS|SIDECAR_(ACCOUNT|TOKEN_DIR)|POD_(NAME|UID)|NODE_(NAME|KEY_FILE)|TARN_(CONFIG|MODE|DRIVER_NAME|HOST_ROOT|ENDPOINT|KMS(_KEY_FILE)?|CA_SECRET|HTTP_ADDRESS|ROUTER_PORT|(NODE|HOST)_NAME|(MASTER_KEY|NODE_KEY|KEY_SERVICE)_\w+|DIRECTORY_(ADDRESS|CERT_DIR)))$'
+        never: '^(DRIVER_NAME|KEY_SECRETS|SIDECAR_(ACCOUNT|TOKEN_DIR)|POD_(NAME|UID)|NODE_(NAME|KEY_FILE)|TARN_(CONFIG|MODE|DRIVER_NAME|HOST_ROOT|ENDPOINT|KMS(_KEY_FILE)?|CA_SECRET|HTTP_ADDRESS|(NODE|HOST)_NAME|(MASTER_KEY|NODE_KEY|KEY_SERVICE)_\w+))$'
         want: the name of a variable that the chart does not set from its other values
       value: {form: verbatim, want: a single value}
       valueFrom: {form: map, others: *any}
@@ -176,7 +160,7 @@ config: &config
     nodeName: &anyCaseName {form: text, optional: true, match: '(?i)[a-z0-9]([a-z0-9.-]*[a-z0-9])?', never: '\.[.-]|-\.', length: 253, want: a host name}
     hostName: *anyCaseName
     hosts: {form: misplaced, use: hosts}
-    sharedCertificates: {form: misplaced, use: sharedCertificates}
+    sharedCertificates: {form: misplaced, use: hosts}
     sharedSettings: {form: misplaced, use: hosts}
     caSecret: *optionalName
     kmsKeyFile: *optionalPath
@@ -194,7 +178,7 @@ config: &config
       form: topology
       others: *segment
     zoneFromLabel: *bool
-    router: {form: map, keys: {port: *optionalPort, pools: *routedPools}}
+    router: {form: map, others: *any}
     ephemeral: *ephemeral
     pools: *pools
     retiredPools: *poolNames
@@ -211,10 +195,10 @@ config: &config
     directory:
       form: map
       keys:
-        address: {form: directoryAddress, optional: true, min: 1, max: 65535, want: 'a port such as 9806, an IP address, or ADDRESS:PORT'}
-        servers: {form: list, split: true, item: *server}
-        pools: {form: map, names: *poolName, others: *servers}
-        certDir: *optionalPath
+        address: *any
+        servers: *any
+        pools: *any
+        certDir: *any
         redirectPort: {form: int, min: 1, max: 65535, want: a port from 1 to 65535}
         nfsNetwork: {form: network, match: '[\d.]+/(1?\d|2[0-4])', never: '^(0|127|169\.254|22[4-9]|23\d)\.', want: 'an unused IPv4 network of at least 256 addresses, such as 198.18.0.0/16'}
         nfsNetwork6: {form: network, match: '.*:.*/(\d\d?|1[01]\d|120)', never: '(?i)^(::/|(ff\w|fe[89ab])\w:)', want: 'an unused IPv6 network of at least 256 addresses, such as 2001:2::/64'}
@@ -222,15 +206,10 @@ config: &config
     replication:
       form: map
       keys:
-        hosts: *addresses
+        hosts: *any
         port: {form: int, min: 1, max: 65535, want: a port from 1 to 65535}
         bandwidthBytes: {form: size, min: 0, max: 1125899906842624, want: 'the bytes per second, such as 50Mi, or 0 for no limit'}
-        standby:
-          form: map
-          keys:
-            host: {form: address, optional: true, want: an address such as 192.0.2.11}
-            pools: *poolNames
-            interval: *standbyInterval
+        standby: {form: map, others: *any}
     backup:
       form: map
       secret: true
@@ -342,11 +321,9 @@ values:
     nvmeAuthentication: {form: misplaced, use: controllerConfig.nvmeAuthentication}
     directory:
       form: map
+      others: *any
       keys:
-        servers: *addresses
-        hostSecret: *name
-        nodeSecret: *name
-        address: {form: misplaced, use: hosts or directory.servers}
+        address: {form: misplaced, use: hosts}
         iscsiOutage: {form: misplaced, use: nodeConfig.directory.iscsiOutage}
     controllerConfig: *config
     nodeConfig: *config
@@ -382,8 +359,6 @@ values:
       others: *any
       keys:
         enabled: *bool
-        pools: *routedPools
-        certSecret: *name
         nodeNames: {form: list, split: true, item: *machineName}
         replicas: {form: int, optional: true, min: 0, want: a number of pods such as 2}
         hostNetwork: *bool
@@ -456,11 +431,14 @@ requests:
 # The classes that the values `localAccess` and `defaults` change.
 shippedClasses: [tarn-nfs, tarn-ext4, tarn-xfs, tarn-nfs-copy, tarn-ext4-copy, tarn-nvme, tarn-nfs-encrypted, tarn-ext4-encrypted]
 
-# The values that `hosts` replaces.
-superseded: [pools, controller.nodeName, directory.servers, router.pools,
-  controllerConfig.pools, controllerConfig.router, controllerConfig.replication.hosts, controllerConfig.replication.standby,
+# The values of one host, which `hosts` supersedes.
+superseded: [pools, controller.nodeName, controllerConfig.pools, nodeConfig.pools]
+
+# The values with which 0.6.0 connected machines without `hosts`, and those that did nothing by themselves (templates/_replaced.tpl).
+replaced: [directory.servers, router.pools, controllerConfig.router.port, controllerConfig.replication.hosts, controllerConfig.replication.standby.host,
   controllerConfig.directory.address, controllerConfig.directory.servers, controllerConfig.directory.pools,
-  nodeConfig.pools, nodeConfig.directory.servers, nodeConfig.directory.pools]
+  nodeConfig.directory.servers, nodeConfig.directory.pools]
+replacedCompanions: [controllerConfig.router, controllerConfig.replication.standby]
 
 # The values that have no effect in any layout, by the reason.
 ignored:

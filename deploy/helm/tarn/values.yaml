@@ -26,13 +26,11 @@ nameSuffix: ""
 driverName: ""
 
 # All storage hosts and their pools (docs/machines.md). The list starts the router, and each machine gets its own certificate.
-# It replaces pools, controller.enabled, controller.nodeName, directory.servers and router.pools. The first pool is the default pool.
+# It replaces pools and controller.nodeName. The first pool is the default pool.
 #   hosts:
 #   - {name: storage-1, address: 192.0.2.10, inCluster: true, pools: [{name: tank}]}
 #   - {name: storage-2, address: 192.0.2.11, pools: [{name: tank, parent: big/csi, standbyEvery: 5m}]}
 hosts: []
-# With hosts, also use the certificates of `tarn cert` or your own CA, if their Secrets exist. Disable this after all hosts have joined.
-sharedCertificates: true
 
 # Without hosts: the pools to serve, with the same keys as in the configuration file (deploy/samples).
 #   pools:
@@ -44,8 +42,7 @@ pools: []
 retiredPools: []
 # The networks that node addresses must belong to. Required, except with localOnly.
 nodeNetworks: []
-# Addresses of the storage host. A node finds its own address from the route to them. Empty: the pools' addresses,
-# and then the other hosts of router.pools that are in nodeNetworks.
+# Addresses of the storage host. A node finds its own address from the route to them. Empty: the pools' addresses.
 portalHints: []
 # Additional settings for the configuration files.
 controllerConfig: {}
@@ -86,9 +83,6 @@ sidecars:
 sidecarArgs: {}
 
 controller:
-  # Set to false if the storage host is outside the cluster (deploy/systemd). Without a router, the chart then creates a
-  # token for its sidecars.
-  enabled: true
   # The controller receives the master key, so it selects the storage host by something that a kubelet cannot change:
   # a label with the prefix node-restriction.kubernetes.io/, or nodeName.
   nodeSelector:
@@ -116,19 +110,8 @@ controller:
     requests: {cpu: "", memory: ""}
     limits: {memory: 256Mi}
 
-# Puts several storage hosts behind one driver (docs/many-hosts.md). The sidecars, the key service and the events move to the router.
-# In an existing installation, enable the router with the present pools. Add hosts in a later upgrade.
+# With hosts, the routers pass each call to its host (docs/many-hosts.md). They have the sidecars and the key service, and send the events.
 router:
-  enabled: false
-  # The pools of all hosts, including those in `pools`. The first is the default pool. A host is HOST or HOST:PORT of its directory.
-  # Before the first zone of an existing installation, upgrade with nodeConfig.zoneFromLabel=true.
-  #   pools:
-  #   - {name: tank, hosts: [192.0.2.10], labels: {media: ssd}, zone: a, cordoned: false}
-  #   - {name: pair, hosts: [192.0.2.11, 192.0.2.12]}
-  pools: []
-  # A Secret with ca.crt, tls.crt and tls.key of the router, from `tarn cert`. The controller also needs directory.hostSecret.
-  # The nodes need directory.nodeSecret if a pool has several hosts.
-  certSecret: tarn-directory-router
   # Empty: 2, or 1 if only one node is named for the routers.
   replicas: ""
   # Set to true if the pod network cannot reach the storage hosts. A node can then run only one router.
@@ -136,7 +119,7 @@ router:
   # The addresses at which nodes reach the routers' key service. Empty: the address of the Service router-keys.
   keyServiceAddresses: []
   # The names of trusted Nodes for the routers. They replace the label tarn-router.
-  # Empty: the hosts with inCluster, with the controller's tolerations. The label applies if there are none, or if `enabled` is true.
+  # Empty: the hosts with inCluster, with the controller's tolerations. The label applies if there are none.
   nodeNames: []
   # The router's certificate can delete every volume, so one label must have the prefix node-restriction.kubernetes.io/.
   nodeSelector:
@@ -189,7 +172,7 @@ ports:
   registrar: 19809
   # Nodes fetch their CHAP keys from this port of the storage host, or of the router.
   keyService: 19806
-  # Nodes subscribe to this port of each host in directory.servers. It is also the default port in router.pools.
+  # Nodes subscribe to this port of each host in hosts.
   directory: 9806
   # The controller accepts the calls of routers on this port.
   router: 9802
@@ -208,14 +191,6 @@ metrics:
   prometheusRule: {enabled: false, labels: {}}
   # A ConfigMap for the dashboard sidecar of Grafana.
   dashboard: {enabled: false, labels: {grafana_dashboard: "1"}}
-
-# Lets pools move between storage hosts while pods keep running (docs/move-a-pool.md).
-directory:
-  # One address of each storage host. The chart runs that many controllers. Empty disables the directory.
-  servers: []
-  # Secrets with ca.crt, tls.crt and tls.key, from `tarn cert` or cert-manager.
-  hostSecret: tarn-directory-host
-  nodeSecret: tarn-directory-node
 
 chap:
   # The Secret with the key master.key. The controller creates it once, and Helm never deletes it.

@@ -1,17 +1,27 @@
 package certs
 
 import (
+	"cmp"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
+	"crypto/hkdf"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"time"
+)
+
+const (
+	year     = 365 * 24 * time.Hour
+	caLife   = 100 * year
+	leafLife = 10 * year
 )
 
 // Authority is a CA with its private key. Its text form is PEM, and secret.
@@ -22,14 +32,20 @@ type Authority struct {
 
 // NewAuthority creates a CA.
 func NewAuthority() (*Authority, error) {
-	cert, key, err := issue(&x509.Certificate{
-		Subject: pkix.Name{CommonName: "Tarn CA"}, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageDigitalSignature, IsCA: true, MaxPathLenZero: true,
-	}, caLife, nil)
+	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
 	}
+	template := &x509.Certificate{
+		Subject: pkix.Name{CommonName: "Tarn CA"}, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageDigitalSignature, IsCA: true, MaxPathLenZero: true,
+	}
+	cert, certErr := certify(template, private.Public(), caLife, tls.Certificate{Leaf: template, PrivateKey: private})
+	key, keyErr := x509.MarshalPKCS8PrivateKey(private)
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return nil, err
+	}
 	a := &Authority{}
-	return a, a.UnmarshalText(slices.Concat(cert, key))
+	return a, a.UnmarshalText(slices.Concat(encodeCertificate(cert), encodeKey(key)))
 }
 
 // MarshalText implements encoding.TextMarshaler.
@@ -59,7 +75,41 @@ func (a *Authority) Issue(s Subject, publicKey []byte, addresses []string) ([]by
 	for _, address := range addresses {
 		leaf.IPAddresses = append(leaf.IPAddresses, net.ParseIP(address))
 	}
-	return certify(leaf, public, leafLife, &a.pair)
+	return certify(leaf, public, leafLife, a.pair)
+}
+
+// certify signs a certificate. It is valid from 1970, so that it works on a machine that has lost the time.
+func certify(template *x509.Certificate, public any, life time.Duration, ca tls.Certificate) ([]byte, error) {
+	template.NotBefore, template.NotAfter, template.BasicConstraintsValid = time.Unix(0, 0), time.Now().Add(life), true
+	return x509.CreateCertificate(rand.Reader, template, ca.Leaf, public, ca.PrivateKey)
+}
+
+// HolderClient returns the configuration with which a holder of the CA calls other machines. verify
+// replaces all checks of the server's certificate.
+func (a *Authority) HolderClient(name string, verify func(leaf *x509.Certificate) error) (*tls.Config, error) {
+	key, err := NewKey()
+	if err != nil {
+		return nil, err
+	}
+	// No epoch could restrict a holder, and one with restored keys may not know its own.
+	leaf, err := a.Issue(Subject{Holder, name, math.MaxInt64}, key.Public, nil)
+	if err != nil {
+		return nil, err
+	}
+	cert, err := key.With(leaf, a.Certificate().Raw)
+	return &tls.Config{
+		MinVersion: tls.VersionTLS13, ServerName: machineMark, Certificates: []tls.Certificate{cert},
+		InsecureSkipVerify: true, VerifyConnection: func(c tls.ConnectionState) error { return verify(c.PeerCertificates[0]) },
+	}, err
+}
+
+// DeriveSecret returns 32 bytes that only the holders of the CA can compute.
+func (a *Authority) DeriveSecret(purpose string) ([]byte, error) {
+	private, err := x509.MarshalPKCS8PrivateKey(a.pair.PrivateKey)
+	if err != nil {
+		return nil, fmt.Errorf("cannot derive a secret from the CA: %w", err)
+	}
+	return hkdf.Key(sha256.New, private, nil, purpose, sha256.Size)
 }
 
 // IsDue reports whether a certificate from Issue is older than a year, or names other addresses.
@@ -79,27 +129,4 @@ func (a *Authority) Sign(record []byte) ([]byte, error) {
 // CheckSignature returns an error unless the CA has signed the record.
 func CheckSignature(ca *x509.Certificate, record, signature []byte) error {
 	return ca.CheckSignature(x509.ECDSAWithSHA256, append([]byte(recordPrefix), record...), signature)
-}
-
-// Key is the key pair of a machine, in DER form.
-type Key struct {
-	Private []byte `json:"private"`
-	Public  []byte `json:"public"`
-}
-
-// NewKey creates a key pair.
-func NewKey() (k Key, err error) {
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return k, err
-	}
-	if k.Private, err = x509.MarshalPKCS8PrivateKey(private); err == nil {
-		k.Public, err = x509.MarshalPKIXPublicKey(private.Public())
-	}
-	return k, err
-}
-
-// With returns the key together with its certificate and that of its CA.
-func (k Key) With(leaf, ca []byte) (tls.Certificate, error) {
-	return tls.X509KeyPair(slices.Concat(encodeCertificate(leaf), encodeCertificate(ca)), encodeKey(k.Private))
 }

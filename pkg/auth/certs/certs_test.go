@@ -4,15 +4,10 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"io"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/sirupsen/logrus"
 )
 
 func must(t *testing.T, err error) {
@@ -30,29 +25,6 @@ func wantError(t *testing.T, err error, text string) {
 	}
 }
 
-func created(t *testing.T) string {
-	dir := filepath.Join(t.TempDir(), "certs")
-	must(t, Create(dir, nil))
-	return dir
-}
-
-func open(t *testing.T, dir string) *Source {
-	log := logrus.New()
-	log.SetOutput(io.Discard)
-	s, err := Open(dir, log)
-	must(t, err)
-	t.Cleanup(func() { must(t, s.Close()) })
-	return s
-}
-
-// reissue replaces the host certificate in dir.
-func reissue(t *testing.T, dir string, template x509.Certificate, life time.Duration) {
-	ca, err := ensureAuthority(dir)
-	must(t, err)
-	cert, key, err := issue(&template, life, ca)
-	must(t, errors.Join(err, os.WriteFile(dir+"/host/tls.crt", cert, 0o600), os.WriteFile(dir+"/host/tls.key", key, 0o600)))
-}
-
 // handshake returns the errors of both sides.
 func handshake(t *testing.T, server, client *tls.Config) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -66,93 +38,88 @@ func handshake(t *testing.T, server, client *tls.Config) error {
 	return errors.Join(tls.Client(near, client).Handshake(), <-served, near.Close(), far.Close(), l.Close())
 }
 
-func TestWhoIsTrusted(t *testing.T) {
-	dir, foreign := created(t), created(t)
-	host, node := open(t, dir+"/host"), open(t, dir+"/node")
-	client := node.Client("127.0.0.1:9806")
-	wantError(t, handshake(t, host.Server(), client), "")
-	wantError(t, handshake(t, host.Server(), host.Client("a")), "")
-	wantError(t, handshake(t, node.Server(), client), "serverAuth")
-	wantError(t, node.CheckServer(), "serverAuth")
-	wantError(t, handshake(t, open(t, foreign+"/host").Server(), client), "server's certificate: x509: certificate signed by unknown")
-
-	stranger := client.Clone()
-	stranger.GetClientCertificate = open(t, foreign+"/node").Client("").GetClientCertificate
-	wantError(t, handshake(t, host.Server(), stranger), "client's certificate")
-	stranger.GetClientCertificate = nil
-	wantError(t, handshake(t, host.Server(), stranger), "didn't provide a certificate")
-
-	serves := []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
-	for want, template := range map[string]x509.Certificate{
-		"":                         {ExtKeyUsage: serves, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}},
-		"add the server's address": {ExtKeyUsage: serves, DNSNames: []string{"www.example"}},
-		"serverAuth":               {DNSNames: []string{ServerName}},
-	} {
-		reissue(t, dir, template, year)
-		wantError(t, handshake(t, host.Server(), client), want)
-	}
-	reissue(t, dir, x509.Certificate{ExtKeyUsage: serves, DNSNames: []string{ServerName}}, -time.Hour)
-	wantError(t, handshake(t, host.Server(), client), "expired")
-	must(t, Create(dir, nil))
-	wantError(t, handshake(t, host.Server(), client), "")
+func newCA(t *testing.T) *Authority {
+	ca, err := NewAuthority()
+	must(t, err)
+	return ca
 }
 
-func TestNewCAIsReloaded(t *testing.T) {
-	old, next := created(t), created(t)
-	// The node's files are a Secret mount whose path is lost, as after a chroot.
-	mount := t.TempDir()
-	must(t, os.Symlink(old+"/node", mount+"/..data"))
-	for _, name := range []string{CAFile, CertFile, KeyFile} {
-		must(t, os.Symlink("..data/"+name, mount+"/"+name))
-	}
-	node, hidden := open(t, mount), mount+"-hidden"
-	must(t, os.Rename(mount, hidden))
-	node.root = nil
-	server, client := open(t, old+"/host").Server(), node.Client("")
+// equip gives a source a certificate for 127.0.0.1. It refuses the peer named stolen.
+func equip(t *testing.T, s *Source, ca *Authority, role, name string) *Source {
+	key, err := NewKey()
+	must(t, err)
+	leaf, err := ca.Issue(Subject{Role: role, Name: name}, key.Public, []string{loopback})
+	must(t, err)
+	cert, err := key.With(leaf, ca.Certificate().Raw)
+	must(t, err)
+	s.Set("identity", cert, ca.Certificate(), func(peer Subject) error {
+		if peer.Name == "stolen" {
+			return errors.New("removed")
+		}
+		return nil
+	})
+	return s
+}
 
-	must(t, os.WriteFile(old+"/host/tls.key", []byte("half written"), 0o600))
-	wantError(t, handshake(t, server, client), "")
-	must(t, errors.Join(os.RemoveAll(old+"/host"), os.Rename(next+"/host", old+"/host")))
+const loopback = "127.0.0.1"
+
+func TestACertificateIsValidOnlyForItsMachine(t *testing.T) {
+	ca := newCA(t)
+	machine := func(role, name string) *Source { return equip(t, &Source{}, ca, role, name) }
+	host, node := machine(Host, "a"), machine(Node, "n")
+	wantError(t, handshake(t, host.Server(), node.Client(loopback+":9806")), "")
+	wantError(t, handshake(t, host.Server(), machine(Node, "stolen").Client(loopback)), "client's certificate: removed")
+	wantError(t, handshake(t, machine(Host, "stolen").Server(), node.Client(loopback)), "server's certificate: removed")
+	wantError(t, handshake(t, host.Server(), node.Client("192.0.2.11")), "not 192.0.2.11")
+	wantError(t, handshake(t, host.Server(), host.Client("::1")), "")
+	wantError(t, handshake(t, node.Server(), host.Client(loopback)), "belongs to a node")
+	wantError(t, handshake(t, host.HostServer(), node.Client(loopback)), "belongs to a node")
+	wantError(t, handshake(t, host.HostServer(), machine(Router, "r").Client(loopback)), "belongs to a router")
+	wantError(t, handshake(t, host.RouterServer(), machine(Host, "b").Client(loopback)), "needs a router")
+	wantError(t, handshake(t, host.RouterServer(), machine(Router, "r").Client(loopback)), "")
+	wantError(t, handshake(t, host.Server(), new(Source).Client(loopback)), "no certificate yet")
+	wantError(t, handshake(t, new(Source).Server(), node.Client(loopback)), "no certificate yet")
+	for want, issuer := range map[string]*Authority{"": ca, "unknown authority": newCA(t)} {
+		holder, err := issuer.HolderClient("r", func(*x509.Certificate) error { return nil })
+		must(t, err)
+		wantError(t, handshake(t, host.RouterServer(), holder), want)
+	}
+}
+
+// The shared certificates of 0.6.0 have the usages and names of a role, but name no machine.
+func TestACertificateWithoutAMachineIsRefused(t *testing.T) {
+	ca := newCA(t)
+	key, keyErr := NewKey()
+	public, parseErr := x509.ParsePKIXPublicKey(key.Public)
+	leaf, signErr := certify(leafTemplate(Router), public, year, ca.pair)
+	cert, err := key.With(leaf, ca.Certificate().Raw)
+	must(t, errors.Join(keyErr, parseErr, signErr, err))
+	client := &tls.Config{Certificates: []tls.Certificate{cert}, InsecureSkipVerify: true}
+	wantError(t, handshake(t, equip(t, &Source{}, ca, Host, "a").RouterServer(), client), "not a machine's own certificate")
+}
+
+func TestANewCertificateAppliesToTheNextHandshake(t *testing.T) {
+	old, next := newCA(t), newCA(t)
+	host, node := equip(t, &Source{}, old, Host, "a"), equip(t, &Source{}, old, Node, "n")
+	server, client := host.Server(), node.Client(loopback)
+	equip(t, host, next, Host, "a")
 	wantError(t, handshake(t, server, client), "same CA")
-	must(t, errors.Join(os.Remove(hidden+"/..data"), os.Symlink(next+"/node", hidden+"/..data")))
+	equip(t, node, next, Node, "n")
 	wantError(t, handshake(t, server, client), "")
+	if file, at := host.Expiry(); file != "identity" || time.Until(at).Round(time.Hour) != leafLife {
+		t.Errorf("%s expires at %s", file, at)
+	}
 }
 
-func TestCreateIsSafeToRepeat(t *testing.T) {
-	dir := created(t)
-	host, node := open(t, dir+"/host"), open(t, dir+"/node")
-	nodeFiles := node.current().files
-	must(t, Create(dir, []string{"192.0.2.10:9806, [2001:db8::10]"}))
-	must(t, Create(dir, []string{"NAS.example"}))
-	hostFiles := host.current().files
-	must(t, Create(dir, []string{"192.0.2.10"}))
-	if node.current().files != nodeFiles || host.current().files != hostFiles {
-		t.Error("a valid certificate was replaced")
+func TestOnlyHoldersShareADerivedSecret(t *testing.T) {
+	first, copied := newCA(t), &Authority{}
+	must(t, copied.UnmarshalText(first.text))
+	derive := func(ca *Authority, purpose string) string {
+		secret, err := ca.DeriveSecret(purpose)
+		must(t, err)
+		return string(secret)
 	}
-	for _, name := range []string{"192.0.2.10", "2001:db8::10", "nas.example", ServerName} {
-		must(t, host.current().cert.Leaf.VerifyHostname(name))
-	}
-	for _, secret := range []string{"ca.pem", "host/tls.key", "node/tls.key"} {
-		if info, err := os.Stat(filepath.Join(dir, secret)); err != nil || info.Mode() != 0o600 {
-			t.Errorf("%s: %v, %v", secret, info, err)
-		}
-	}
-	wantError(t, Create(dir, []string{"a/b"}), "not an IP address")
-	must(t, os.Remove(dir+"/ca.pem"))
-	wantError(t, Create(dir, nil), "already has a certificate")
-	must(t, os.Rename(created(t)+"/ca.pem", dir+"/ca.pem"))
-	wantError(t, Create(dir, nil), "cannot confirm")
-	_, err := Open(dir, logrus.New())
-	wantError(t, err, "`tarn cert`")
-}
-
-func TestExpiryFollowsARenewalAndCountsTheCA(t *testing.T) {
-	dir := created(t)
-	s := open(t, dir+"/host")
-	for life, want := range map[time.Duration]string{year: CertFile, 2 * caLife: CAFile} {
-		reissue(t, dir, x509.Certificate{}, life)
-		if file, at := s.Expiry(); filepath.Base(file) != want || time.Until(at).Round(year) != min(life, caLife) {
-			t.Errorf("%s expires at %s, want %s", file, at, want)
-		}
+	if want := derive(first, "a"); derive(copied, "a") != want || derive(first, "b") == want || derive(newCA(t), "a") == want {
+		t.Error("the secret must depend on the CA and the purpose, and on nothing else")
 	}
 }

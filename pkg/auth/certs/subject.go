@@ -9,18 +9,18 @@ import (
 
 // The roles of a machine.
 const (
-	Host   = HostDir
-	Node   = NodeDir
-	Router = RouterDir
+	Host   = "host"
+	Node   = "node"
+	Router = "router"
 	// Holder is the role in which a machine with the CA's key calls the others.
 	Holder = "holder"
 )
 
-// machineMark is the organization in a machine's own certificate. It is also the TLS server name with
-// which a client asks for such a certificate.
+// machineMark is the organization in a machine's certificate. It is also the TLS server name with which
+// a client asks a host of 0.6.0 for that certificate.
 const machineMark = "tarn-machine"
 
-// Subject identifies the owner of a certificate that belongs to one machine.
+// Subject identifies the machine that owns a certificate.
 type Subject struct {
 	Role string `json:"role"`
 	Name string `json:"name"`
@@ -28,7 +28,7 @@ type Subject struct {
 	Epoch int64 `json:"epoch,omitempty"`
 }
 
-// SubjectOf returns false for a certificate that machines share.
+// SubjectOf returns false for a certificate that belongs to no machine.
 func SubjectOf(leaf *x509.Certificate) (Subject, bool) {
 	s := leaf.Subject
 	epoch, err := strconv.ParseInt(s.SerialNumber, 10, 64)
@@ -42,14 +42,14 @@ func (s Subject) name() pkix.Name {
 	return pkix.Name{CommonName: s.Name, Organization: []string{machineMark}, OrganizationalUnit: []string{s.Role}, SerialNumber: strconv.FormatInt(s.Epoch, 10)}
 }
 
-// leafTemplate returns the usages and names by which other machines recognize a role.
+// leafTemplate returns the usages and names of a role.
 func leafTemplate(role string) *x509.Certificate {
 	leaf := &x509.Certificate{KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
 	switch role {
 	case Host:
 		leaf.ExtKeyUsage = append(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 	case Router, Holder:
-		leaf.DNSNames = []string{RouterName}
+		leaf.DNSNames = []string{"tarn-router"} // a host of 0.6.0 recognizes a router by this name
 	}
 	return leaf
 }

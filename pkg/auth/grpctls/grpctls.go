@@ -36,7 +36,7 @@ func (t checkedTLS) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 	conn, info, err := t.TransportCredentials.ServerHandshake(lingering)
 	if err != nil {
 		if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) { // A TCP health check ends with EOF.
-			t.warn("cannot complete a TLS handshake; if errors about a certificate continue, finish the join or give both sides certificates from the same CA", raw, err)
+			t.warn("cannot complete a TLS handshake; if errors about a certificate continue, let that machine join", raw, err)
 		}
 		return nil, nil, err
 	}
@@ -81,7 +81,7 @@ func (c *lingeringConn) Close() error {
 	return errors.Join(err, c.Conn.Close())
 }
 
-// Caller returns the machine that makes a call. The result is empty for a shared certificate, and without TLS.
+// Caller returns the machine that makes a call. The result is empty without TLS.
 func Caller(ctx context.Context) (s certs.Subject) {
 	if p, ok := peer.FromContext(ctx); ok {
 		if secure, ok := p.AuthInfo.(credentials.TLSInfo); ok && len(secure.State.PeerCertificates) > 0 {

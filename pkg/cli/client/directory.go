@@ -3,8 +3,6 @@ package client
 import (
 	"context"
 
-	"github.com/sirupsen/logrus"
-
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon/assemble"
 	"github.com/tarn-csi/tarn/pkg/directory"
@@ -12,12 +10,11 @@ import (
 )
 
 // QueryDirectories asks each configured directory for its pools and subscribers. Call it
-// before hostroot.Enter, because the certificates are mounted in the container.
-func QueryDirectories(ctx context.Context, c config.Config, log logrus.FieldLogger) ([]directory.Answer, error) {
-	files, err := assemble.Certs(c, log)
-	if err != nil || files == nil {
+// before hostroot.Enter.
+func QueryDirectories(ctx context.Context, c config.Config) ([]directory.Answer, error) {
+	source, _, err := assemble.Identity(c)
+	if err != nil || source == nil {
 		return nil, err
 	}
-	defer files.Close() //nolint:errcheck // nothing was written
-	return subscriber.Query(ctx, subscriber.Options{Servers: c.DirectoryServers(), TLS: files.Client}), nil
+	return subscriber.Query(ctx, subscriber.Options{Servers: c.DirectoryServers(), TLS: source.Client}), nil
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/base/lock"
-	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/move"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
@@ -83,10 +82,9 @@ func QueryPair(ctx context.Context, cluster *ha.Cluster) ([]directory.Answer, er
 	if err != nil {
 		return nil, err
 	}
-	files, err := assemble.Certs(cfg, quiet.Logger())
-	if err != nil || files == nil {
-		return nil, cmp.Or(err, errors.New("the directory is off: run `tarn ha setup`"))
+	source, _, err := assemble.Identity(cfg)
+	if err != nil || source == nil {
+		return nil, cmp.Or(err, errors.New("this host has no list of hosts: run `tarn join`"))
 	}
-	defer files.Close() //nolint:errcheck // nothing was written
-	return fitness.Pair{Directory: cfg.Directory, Certs: files}.Query(ctx, cluster)
+	return fitness.Pair{Directory: cfg.Directory, Certs: source}.Query(ctx, cluster)
 }

@@ -16,11 +16,11 @@ import (
 
 // OpenHosts returns the current hosts and pools of a router, for a command. The caller closes the set.
 func OpenHosts(ctx context.Context, c config.Config, log logrus.FieldLogger) (*hosts.Set, error) {
-	tlsFiles, err := assemble.Certs(c, log) // they stay open until the command exits
+	tlsSource, _, err := assemble.Identity(c)
 	if err != nil {
 		return nil, err
 	}
-	set, err := assemble.Hosts(c, tlsFiles, log)
+	set, err := assemble.Hosts(c, tlsSource, log)
 	if err == nil {
 		set.Query(ctx)
 	}

@@ -1,58 +1,57 @@
 package hasetup
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"reflect"
 
 	"github.com/tarn-csi/tarn/pkg/config"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/protect/ha"
 )
 
-// descriptionSteps sets Cluster. If the list of hosts describes the pair, it returns any step that updates ha.File.
+var errNoPair = errors.New("this host has no failover in the list of hosts: follow \"Set up\" in docs/high-availability.md")
+
+// descriptionSteps sets cfg and Cluster from the daemon's configuration, and returns any step that updates ha.File.
 func (s *setup) descriptionSteps() ([]step, error) {
-	text, err := s.listedPair()
+	applied, _ := ha.Read(s.path(ha.File)) // the step replaces a damaged file
+	text, err := s.readPair()
 	if err != nil {
 		return nil, err
 	}
-	applied, err := ha.Read(s.path(ha.File))
-	if text == "" {
-		if s.Cluster = applied; err == nil && applied == nil {
-			err = fmt.Errorf("%s does not exist, and this host has no failover in hosts: follow \"Set up\" in docs/high-availability.md", ha.File)
-		}
+	if s.Cluster, err = ha.Parse(text); err != nil {
 		return nil, err
 	}
-	s.isListed = true
-	if s.Cluster, err = ha.Parse(text); err != nil || reflect.DeepEqual(s.Cluster, applied) {
-		return nil, err
+	for _, p := range s.cfg.Pools {
+		if zfs.PoolOf(p.Parent) != s.Pool {
+			return nil, fmt.Errorf("pool %s would not move with the ZFS pool %s: remove it from %s", p.Name, s.Pool, config.DefaultFile)
+		}
+	}
+	if reflect.DeepEqual(s.Cluster, applied) {
+		return nil, nil
 	}
 	return []step{{"Write " + ha.File + " from the list of hosts.", func(context.Context) error { return s.write(ha.File, text, 0o644) }}}, nil
 }
 
-func (s *setup) listedPair() (string, error) {
-	if !s.exists(config.DefaultFile) {
-		return "", nil
-	}
-	c := s.defaults()
-	if err := c.Read(s.path(config.DefaultFile)); err != nil || len(c.Hosts) == 0 {
+// readPair sets cfg, and returns the text of ha.File for this host's pair.
+func (s *setup) readPair() (string, error) {
+	s.cfg = config.Default()
+	s.cfg.HostName = s.hostname
+	switch err := s.cfg.Read(s.path(config.DefaultFile)); {
+	case errors.Is(err, fs.ErrNotExist), err == nil && len(s.cfg.Hosts) == 0:
+		return "", errNoPair
+	case err != nil:
 		return "", err
 	}
-	if err := c.Complete(); err != nil {
+	if err := s.cfg.Complete(); err != nil {
 		return "", err
 	}
-	return ha.Listed(c)
-}
-
-func (s *setup) defaults() config.Config {
-	c := config.Default()
-	c.HostName = s.hostname
-	return c
-}
-
-// source names the place where the user describes the pair.
-func (s *setup) source() string {
-	if s.isListed {
-		return "the list of hosts"
+	text, err := ha.Listed(s.cfg)
+	if text == "" {
+		return "", cmp.Or(err, errNoPair)
 	}
-	return ha.File
+	return text, err
 }

@@ -17,12 +17,12 @@ hosts:
 func TestTheListDescribesThePair(t *testing.T) {
 	m := newMachine(t, "a")
 	m.description = ""
-	if _, err := m.setUp(); err == nil || !strings.Contains(err.Error(), "no failover in hosts") {
+	if _, err := m.setUp(); err == nil || !strings.Contains(err.Error(), "no failover in the list") {
 		t.Errorf("a host without any description gets %v", err)
 	}
 	m.write(config.DefaultFile, listOfHosts)
-	if out := m.mustSetUp(); !strings.Contains(out, "tarn machines invite b") || m.read("/var/lib/tarn/certs/ca.pem") != "" {
-		t.Errorf("the setup uses shared certificates:\n%s", out)
+	if out := m.mustSetUp(); !strings.Contains(out, "tarn machines invite b") {
+		t.Errorf("the setup lacks the next step:\n%s", out)
 	}
 	for _, c := range []struct {
 		name, old, new       string

@@ -28,7 +28,7 @@ func (s *setup) checkHost(ctx context.Context) error {
 	fail := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
 	for _, address := range []string{s.Self.Address, s.Self.ReplicationAddress} {
 		if !s.hasAddress(address) {
-			fail("%s does not have the address %s: correct %s", s.Self.Name, address, s.source())
+			fail("%s does not have the address %s: correct the list of hosts", s.Self.Name, address)
 			break
 		}
 	}

@@ -14,7 +14,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -62,9 +61,6 @@ func (s *setup) keySteps(ctx context.Context) ([]step, error) {
 		_, err := chap.CreateKey(s.path(s.cfg.MasterKeyFile))
 		return err
 	})
-	if dir := filepath.Dir(s.cfg.Directory.CertDir); len(s.cfg.Hosts) == 0 {
-		add(filepath.Join(s.cfg.Directory.CertDir, certs.CertFile), "Create the directory's certificates in "+dir+".", func() error { return certs.Create(s.path(dir), nil) })
-	}
 	mac := hmac.New(sha256.New, []byte(clusterKey))
 	mac.Write([]byte("drbd"))
 	s.Secret = hex.EncodeToString(mac.Sum(nil)[:24]) // DRBD takes up to 63 characters
@@ -76,7 +72,7 @@ func (s *setup) keySteps(ctx context.Context) ([]step, error) {
 		return nil, fmt.Errorf("the master key %s is missing: copy the key that the pool's volumes use, or run `tarn key --create` for a new pool", s.cfg.MasterKeyFile)
 	// Tarn also runs on the second host of shared disks that were moved by hand so far.
 	case !s.isFirst() || s.isMember() || !s.SharedDisks && s.answers(ctx, net.JoinHostPort(s.Peer.Address, strconv.Itoa(config.DefaultDirectoryPort))):
-		return nil, fmt.Errorf("both hosts need the same keys, and these are missing here: %s: on %s, run `%s`", strings.Join(missing, ", "), s.keySource(s.Peer), s.copyCommand(s.Self))
+		return nil, fmt.Errorf("both hosts need the same keys, and these are missing here: %s: on %s, run `%s`", strings.Join(missing, ", "), s.keySource(s.Peer), copyCommand(s.Self))
 	}
 	return steps, nil
 }
@@ -89,19 +85,7 @@ func (s *setup) keySource(owner ha.Host) string {
 	return owner.Name
 }
 
-// copyCommand returns the shell command that sends the shared files to a host.
-func (s *setup) copyCommand(to ha.Host) string {
-	if len(s.cfg.Hosts) > 0 {
-		return fmt.Sprintf("tarn machines invite %s | ssh %[1]s tarn join", to.Name)
-	}
-	var files []string
-	// Either host must be able to renew the certificates after the loss of the other, so both get the CA's key.
-	certDir := s.cfg.Directory.CertDir
-	if all := filepath.Join(s.cfg.StateDir, "certs"); filepath.Dir(certDir) == all {
-		certDir = all
-	}
-	for _, file := range []string{ha.File, config.DefaultFile, clusterKeyFile, s.cfg.MasterKeyFile, certDir} {
-		files = append(files, strings.TrimPrefix(file, "/"))
-	}
-	return fmt.Sprintf("tar -C / -c %s | ssh %s tar -C / -x", strings.Join(files, " "), to.Name)
+// copyCommand returns the shell command that sends the keys to a host.
+func copyCommand(to ha.Host) string {
+	return fmt.Sprintf("tarn machines invite %s | ssh %[1]s tarn join", to.Name)
 }

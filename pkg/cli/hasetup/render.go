@@ -58,10 +58,7 @@ func (v values) WatchdogDevice() string {
 	return v.Watchdog
 }
 
-func (v values) Devices() string { return strings.Join(drbd.Devices(v.Volumes()), " ") }
-func (v values) Addresses() string {
-	return fmt.Sprintf("%q, %q", v.Hosts[0].Address, v.Hosts[1].Address)
-}
+func (v values) Devices() string      { return strings.Join(drbd.Devices(v.Volumes()), " ") }
 func (values) SplitFile() string      { return drbd.SplitFile }
 func (values) File() string           { return ha.File }
 func (values) SplitBrainFile() string { return drbd.SplitBrainFile }

@@ -1,5 +1,5 @@
 // Package hasetup implements tarn ha setup, which configures DRBD, corosync, SBD, Pacemaker and Tarn
-// on one machine of a cluster. It plans all steps before it changes anything, and omits those that
+// on one host of a pair. It plans all steps before it changes anything, and omits those that
 // are done. It never overwrites data, keys or another cluster.
 package hasetup
 
@@ -48,8 +48,6 @@ type setup struct {
 	values
 	cfg config.Config
 	out io.Writer
-	// isListed is true if Cluster comes from the list of hosts.
-	isListed bool
 	// next tells the user what remains to do. A step can change it.
 	next string
 	// rewritten lists the templates of the files that this run changes.
@@ -132,15 +130,7 @@ func (s *setup) plan(ctx context.Context) (steps []step, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Self, s.Peer, err = s.Pair(s.hostname)
-	if err != nil && s.hasAddress(s.Witness) {
-		return s.witnessSteps()
-	}
-	if err != nil {
-		return nil, err
-	}
-	settings, err := s.settingSteps()
-	if err != nil {
+	if s.Self, s.Peer, err = s.Pair(s.hostname); err != nil {
 		return nil, err
 	}
 	s.ManagesNFS = s.Cluster.ManagesNFS(s.cfg)
@@ -154,15 +144,7 @@ func (s *setup) plan(ctx context.Context) (steps []step, err error) {
 		return nil, err
 	}
 	upkeep, err := s.upkeepSteps()
-	return slices.Concat(s.cacheSteps(), keys, description, settings, files, s.startSteps(!s.isRunning(ctx)), upkeep, disks, []step{s.lastStep()}), err
-}
-
-func (s *setup) witnessSteps() ([]step, error) {
-	if _, err := s.lookPath("corosync-qnetd"); err != nil {
-		return nil, errors.New("this machine is the witness, but corosync-qnetd is missing: run `apt install corosync-qnetd`")
-	}
-	s.next = "This machine is the witness. Next: run `tarn ha setup` on " + s.Hosts[0].Name + "."
-	return []step{s.command("systemctl", "enable", "--now", "corosync-qnetd"), s.command("sync", "--file-system", "/etc")}, nil
+	return slices.Concat(s.cacheSteps(), keys, description, files, s.startSteps(!s.isRunning(ctx)), upkeep, disks, []step{s.lastStep()}), err
 }
 
 func (s *setup) isFirst() bool { return s.Self.Name == s.Hosts[0].Name }

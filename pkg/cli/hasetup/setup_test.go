@@ -10,12 +10,14 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/tarn-csi/tarn/pkg/base/run"
+	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/protect/ha"
 	"github.com/tarn-csi/tarn/test/fake/fakeha"
 )
@@ -47,7 +49,7 @@ type machine struct {
 
 func newMachine(t *testing.T, name string) *machine {
 	m := &machine{
-		t: t, name: name, root: t.TempDir(), description: fakeha.Description, cluster: fakeha.Pacemaker{NoPool: true},
+		t: t, name: name, root: t.TempDir(), description: listOfHosts, cluster: fakeha.Pacemaker{NoPool: true},
 		connected: fakeha.New, listening: []string{"192.0.2.12:5403"}, options: Options{Confirm: func(context.Context) error { return nil }},
 	}
 	for _, file := range []string{agentDir + "/tarn/pool", agentDir + "/tarn/disks", "/dev/watchdog", "/etc/hostid", "/etc/systemd/system/zfs-import.target.wants/zfs-import-scan.service"} {
@@ -136,14 +138,19 @@ func (m *machine) Run(_ context.Context, c run.Cmd) ([]byte, error) {
 	return nil, nil
 }
 
+// set adds settings to the first host's failover.
+func (m *machine) set(settings string) {
+	m.description = strings.Replace(m.description, "witness:", settings+", witness:", 1)
+}
+
 // setUp runs the command, and returns its output.
 func (m *machine) setUp() (string, error) {
 	if m.description != "" {
-		m.write(ha.File, m.description)
+		m.write(config.DefaultFile, m.description)
 	}
 	var out strings.Builder
 	m.commands = nil
-	address := cmp.Or(map[string]string{"a": "192.0.2.10", "b": "192.0.2.11", "witness": "192.0.2.12"}[m.name], "192.0.2.99")
+	address := cmp.Or(map[string]string{"a": "192.0.2.10", "b": "192.0.2.11"}[m.name], "192.0.2.99")
 	s := &setup{
 		Options: m.options, values: values{Program: "/usr/bin/tarn"}, out: &out, root: m.root, hostname: m.name,
 		addresses: []netip.Addr{netip.MustParseAddr(address)}, runner: m,
@@ -176,7 +183,7 @@ func (m *machine) ran(prefix string) bool {
 func secondHost(t *testing.T) (a, b *machine) {
 	a, b = newMachine(t, "a"), newMachine(t, "b")
 	a.mustSetUp()
-	for _, file := range []string{clusterKeyFile, "/var/lib/tarn/master.key", "/var/lib/tarn/certs/host/tls.crt"} {
+	for _, file := range []string{clusterKeyFile, "/var/lib/tarn/master.key"} {
 		b.write(file, a.read(file))
 	}
 	return a, b
@@ -230,7 +237,7 @@ func TestBothHostsGetTheSameCluster(t *testing.T) {
 func TestSBDWaitsLongerThanCorosync(t *testing.T) {
 	for _, watchdog := range []string{"/dev/watchdog", ha.Softdog} {
 		m := newMachine(t, "a")
-		m.description += "watchdog: " + watchdog + "\n"
+		m.set("watchdog: " + watchdog)
 		m.mustSetUp()
 		sbd, corosync := m.read(dropIn("sbd.service", true).path), m.read(dropIn("corosync.service", true).path)
 		if !strings.Contains(sbd, "\nTimeoutStartSec=6min\n") || !strings.Contains(corosync, "\nTimeoutStartSec=5min\n") || strings.Contains(sbd, "softdog") != (watchdog == ha.Softdog) {
@@ -347,17 +354,22 @@ func TestRefusalsChangeNothing(t *testing.T) {
 		{"another cluster", file(cibDir+"/cib.xml", `<primitive id="web"/>`)},
 		{"already has a pool named tank", file("/proc/spl/kstat/zfs/tank/state", "")},
 		{"nfsLocks: false", file("/etc/exports.d/zfs.exports", "/home *(rw)\n")},
-		{"does not fit", file("/etc/tarn/tarn.yaml", "pools: [{name: other, parent: other/csi, addresses: [192.0.2.10]}]\ndirectory: {address: 9806}")},
-		{"does not fit", file("/etc/tarn/tarn.yaml", "pools: [{name: tank, parent: tank/csi, addresses: [192.0.2.10]}]")},
+		{"would not move", func(m *machine) {
+			m.description += "pools: [{name: other, parent: other/csi, addresses: [192.0.2.10]}]"
+		}},
+		{"no failover in the list", func(m *machine) {
+			m.description = "pools: [{name: tank, parent: tank/csi, addresses: [192.0.2.10]}]"
+			m.write(ha.File, fakeha.Description)
+		}},
 		{"watchdog: softdog", func(m *machine) { m.must(os.Remove(m.root + "/dev/watchdog")) }},
 		{"protectedCache: true", func(m *machine) { m.cacheErr = errors.New("the cache is on") }},
 		{"sectors of 8192", func(m *machine) { m.sectorBytes = 8192 }},
 		{`in use by "watchdog-mux"`, func(m *machine) { m.write("/proc/7/comm", "watchdog-mux\n"); m.link("/proc/7/fd/3", "/dev/watchdog0") }},
 		{"apt install corosync-qdevice", func(m *machine) { m.missing = "corosync-qdevice" }},
 		{"witness does not answer", func(m *machine) { m.listening = nil }},
-		{"on b, run `tar", func(m *machine) { m.listening = append(m.listening, "192.0.2.11:9806") }}, // a replaced first host
-		{"on a, run `tar", func(m *machine) { m.name = "b" }},
-		{"uname -n", func(m *machine) { m.name = "stranger" }},
+		{"on b, run `tarn machines invite", func(m *machine) { m.listening = append(m.listening, "192.0.2.11:9806") }}, // a replaced first host
+		{"on a, run `tarn machines invite", func(m *machine) { m.name = "b" }},
+		{"no entry for this host", func(m *machine) { m.name = "stranger" }},
 		{"declined", func(m *machine) { m.options.Confirm = func(context.Context) error { return errors.New("declined") } }},
 		{"Nothing was changed", func(m *machine) { m.options.DryRun = true }},
 	} {
@@ -384,7 +396,7 @@ func TestADiskThatGetsDataDuringTheQuestionIsKept(t *testing.T) {
 func TestSettingsChangeOnlyWhileTheClusterIsStopped(t *testing.T) {
 	m := newMachine(t, "a")
 	m.mustSetUp()
-	m.description += "watchdog: none\nnfsLocks: false\n"
+	m.set("watchdog: none, nfsLocks: false")
 	for _, timeout := range []string{"0", "30"} {
 		m.isRunning = timeout == "0"
 		m.write(cibDir+"/cib.xml", `<nvpair name="stonith-watchdog-timeout" value="`+timeout+`"/>`)
@@ -405,7 +417,7 @@ func TestSettingsChangeOnlyWhileTheClusterIsStopped(t *testing.T) {
 
 func TestSharedDisksAreNeverTouched(t *testing.T) {
 	_, b := secondHost(t)
-	b.description = "pool: tank\nsharedDisks: true\nhosts: [{name: a, address: 192.0.2.10}, {name: b, address: 192.0.2.11}]\nwitness: 192.0.2.12"
+	b.description = regexp.MustCompile(`disks: \[.*?\]`).ReplaceAllString(b.description, "sharedDisks: true")
 	b.missing = "drbdadm"
 	if b.mustSetUp(); b.ran("z") || b.ran("drbdadm") || strings.Contains(b.cib, "drbd") || !strings.Contains(b.cib, `provider="tarn"`) {
 		t.Errorf("%q\n%s", b.commands, b.cib)
@@ -420,11 +432,4 @@ func TestTheSecondHostGivesUpOnAMissingFirst(t *testing.T) {
 			t.Errorf("got %v after %q", err, b.commands)
 		}
 	})
-}
-
-func TestTheWitnessOnlyStartsItsService(t *testing.T) {
-	m := newMachine(t, "witness")
-	if m.mustSetUp(); !slices.Equal(m.commands, []string{"systemctl enable --now corosync-qnetd", "sync --file-system /etc"}) {
-		t.Errorf("got %q", m.commands)
-	}
 }

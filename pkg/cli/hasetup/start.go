@@ -102,7 +102,7 @@ func (s *setup) join(ctx context.Context) error {
 	switch {
 	case !status.HasPool() && s.isFirst():
 		s.next = fmt.Sprintf("This host is set up. Unless %[1]s is set up too, copy the keys with this command on %[2]s, and run `tarn ha setup` on %[1]s:\n  %[3]s",
-			s.Peer.Name, s.keySource(s.Self), s.copyCommand(s.Peer))
+			s.Peer.Name, s.keySource(s.Self), copyCommand(s.Peer))
 		return nil
 	case !s.hasBothHosts(status):
 		// A new timeout must not reach Pacemaker before both watchdogs have it.

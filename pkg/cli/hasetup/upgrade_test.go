@@ -89,7 +89,8 @@ func TestAReplacedHostTakesTheOlderLayout(t *testing.T) {
 
 func TestAProtectedCacheIsLeftOn(t *testing.T) {
 	m := newMachine(t, "a")
-	m.description, m.cacheErr = strings.Replace(m.description, "name: a,", "name: a, protectedCache: true,", 1), errors.New("the cache is on")
+	m.set("protectedCache: true")
+	m.cacheErr = errors.New("the cache is on")
 	if out := m.mustSetUp(); strings.Contains(out, "cache") {
 		t.Error(out)
 	}
@@ -99,7 +100,7 @@ func TestAHostIsCompleteAfterABoot(t *testing.T) {
 	m := newMachine(t, "a")
 	m.link("/sys/class/watchdog/watchdog0/device/driver/module", "../module/iTCO_wdt")
 	all := m.mustSetUp() + m.read(unitDir+"sbd.service.d/tarn-driver.conf") + m.read(unitDir+cacheUnit) + m.read(dropIn("pacemaker.service", true).path)
-	for _, want := range []string{"modprobe iTCO_wdt", "disable-caches /dev/disk/by-id/a0,/dev/disk/by-id/a1", "Upholds=corosync-qdevice", "var/lib/tarn/certs | ssh"} {
+	for _, want := range []string{"modprobe iTCO_wdt", "disable-caches /dev/disk/by-id/a0,/dev/disk/by-id/a1", "Upholds=corosync-qdevice", "invite b | ssh"} {
 		if !strings.Contains(all, want) {
 			t.Errorf("%q is missing in:\n%s", want, all)
 		}

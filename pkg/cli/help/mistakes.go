@@ -14,7 +14,7 @@ import (
 
 // hostCommands lists the commands of `tarn` that the plugin lacks. A group stands for all its commands.
 var hostCommands = []string{
-	"adopt", "cert", "demo", "ha", "init", "join", "key", "kms", "orphans", "serve", "unpublish",
+	"adopt", "demo", "ha", "init", "join", "key", "kms", "orphans", "serve", "unpublish",
 	"keys export", "keys import", "keys rekey", "keys rewrap", "keys status", "keys verify",
 	"pool accept", "pool discard", "pool drain", "pool forget", "pool migrate", "pool promote", "pool resend", "pool restore", "pool sync", "pool verify",
 }

@@ -1,3 +1,5 @@
+// Package join connects a machine outside a Kubernetes cluster. With a token, it gets its own certificate,
+// the shared keys and its settings.
 package join
 
 import (
@@ -37,11 +39,15 @@ type Host struct {
 	Root string
 }
 
+// Runner runs a command and returns its output.
+type Runner interface {
+	Run(ctx context.Context, c run.Cmd) ([]byte, error)
+}
+
 // file is a file that only root may read.
 type file struct{ path, text string }
 
-// switchSettings writes the configuration, and removes the credentials of the sidecars.
-func (h Host) switchSettings(text string) error {
+func (h Host) writeSettings(text string) error {
 	old, err := input.ReadText(h.ConfigFile, config.MaxFileBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return writeFiles([]file{{h.ConfigFile, text}})
@@ -51,9 +57,6 @@ func (h Host) switchSettings(text string) error {
 	}
 	if err != nil {
 		return fmt.Errorf("cannot write %s: %w", h.ConfigFile, err)
-	}
-	if err := removeCredentials(filepath.Dir(h.ConfigFile)); err != nil {
-		return fmt.Errorf("cannot remove the credentials of an earlier join: %w", err)
 	}
 	return nil
 }
@@ -80,35 +83,11 @@ func rewrite(path, text string) error {
 	return atomicfile.Replace(path, []byte(text), info.Mode().Perm())
 }
 
-// removeCredentials undoes Credentials.Store.
-func removeCredentials(dir string) error {
-	variables := filepath.Join(dir, variablesFile)
-	if _, err := os.Stat(variables); !errors.Is(err, fs.ErrNotExist) {
-		if err := setVariables(variables, clusterFlags("", "", "", "")); err != nil {
-			return err
-		}
-	}
-	var errs []error
-	for _, name := range []string{kubeconfigFile, tokenFile, authorityFile} {
-		errs = append(errs, atomicfile.Remove(filepath.Join(dir, name)))
-	}
-	return errors.Join(errs...)
-}
-
 func (h Host) systemctl(ctx context.Context, args ...string) error {
 	if _, err := h.Runner.Run(ctx, run.Cmd{Tool: "systemctl", Args: args}); err != nil {
 		return fmt.Errorf("cannot %s %s: %w: on a host without Tarn's units, pass --start=false", args[0], args[len(args)-1], err)
 	}
 	return nil
-}
-
-// stopSidecars disables the sidecars, which would compete with those of the router.
-func (h Host) stopSidecars(ctx context.Context) error {
-	// Disabling a template disables all its instances.
-	if err := h.systemctl(ctx, "disable", "--no-reload", "tarn-sidecar@.service"); err != nil {
-		return err
-	}
-	return h.systemctl(ctx, "stop", "tarn-sidecar@*.service")
 }
 
 // restart enables and restarts Tarn, and waits until it answers.

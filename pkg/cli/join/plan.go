@@ -45,7 +45,7 @@ func (h Host) readOwn() (p plan, err error) {
 		return p, err
 	case c.Origin.ListsHosts:
 		return p, fmt.Errorf("a machine that joins gets the list of hosts from the CA's holder: remove hosts from %s", h.ConfigFile)
-	case len(c.Pools)+len(c.Hosts)+len(c.PortalHints)+len(c.NodeAddresses)+len(c.Directory.Followed())+len(c.Routing.Pools) == 0:
+	case len(c.Pools)+len(c.Hosts)+len(c.PortalHints)+len(c.NodeAddresses) == 0:
 		return p, nil
 	}
 	// A renamed host can have its new name already, which its stored list lacks.
@@ -59,6 +59,13 @@ func (h Host) readOwn() (p plan, err error) {
 	}
 	p.before = &c
 	return p, c.CompleteOnHost()
+}
+
+func checkNoCluster(c *config.Config, path string) error {
+	if c.Kubeconfig != "" || c.MasterKeySecret != "" || c.KeyService.Port != 0 {
+		return fmt.Errorf("a host behind a router does not use the API server: remove kubeconfig, masterKeySecret and keyService from %s", path)
+	}
+	return nil
 }
 
 // configure adds the settings that a proposal leads to. Existing lines never change.

@@ -87,7 +87,7 @@ func (h Host) Join(ctx context.Context, r Request, out io.Writer) (err error) {
 	if r.ReplaceCA && p.before != nil { // a new CA has no record of the hosts to which a pool can have moved
 		w.NewPools = without(w.NewPools, p.before.Pools)
 	}
-	next := "Next: stop any sidecars, and start Tarn."
+	next := "Next: start Tarn."
 	if r.Start {
 		if next, err = h.start(ctx, p, w, wasRunning); err != nil || next == "" {
 			return err
@@ -129,13 +129,13 @@ func (h Host) store(ctx context.Context, p plan, t token.Token, w machines.Welco
 	if err := p.identity.Install(p.key, w.Grant); err != nil {
 		return err
 	}
-	return h.switchSettings(p.own)
+	return h.writeSettings(p.own)
 }
 
 // keyFilesOf returns the files with the CHAP key and the KMS keys. No earlier key is lost.
 func (h Host) keyFilesOf(ctx context.Context, p plan, w machines.Welcome) (files []file, err error) {
 	if p.after.HasPools() {
-		files, _, err = h.keyFiles(ctx, *cmp.Or(p.before, &p.after), w.CHAPKey)
+		files, err = h.keyFiles(ctx, *cmp.Or(p.before, &p.after), w.CHAPKey)
 	} else if w.CHAPKey != nil {
 		files = []file{{p.keyFile(), chap.Key(w.CHAPKey).Hex() + "\n"}}
 	}
@@ -155,9 +155,6 @@ func (h Host) start(ctx context.Context, p plan, w machines.Welcome, wasRunning 
 		if err := h.systemctl(ctx, "enable", "--now", "tarn-kms"); err != nil {
 			return "", err
 		}
-	}
-	if err := h.stopSidecars(ctx); err != nil {
-		return "", err
 	}
 	switch {
 	case p.pair != "" && !wasRunning:

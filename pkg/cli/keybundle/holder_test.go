@@ -2,7 +2,6 @@ package keybundle
 
 import (
 	"net"
-	"os"
 	"testing"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
@@ -133,7 +132,6 @@ func TestAListedControllerLeavesTheSecretsToTheRouters(t *testing.T) {
 	host.secrets.Range(func(name, _ any) bool { t.Errorf("the controller has created the Secret %s", name); return true })
 
 	host.secrets.Store("master", entries{"master.key": []byte(host.read("master.key"))})
-	check(t, os.Remove(host.StateDir+"/certs/ca.pem"))
 	check(t, host.restore(b))
-	mentions(t, host.output, "kms is up to date", "ca.pem")
+	mentions(t, host.output, "kms is up to date")
 }

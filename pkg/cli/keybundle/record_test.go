@@ -61,8 +61,7 @@ func TestAHostReportsTheKeysThatItsLastSaveLacks(t *testing.T) {
 	added := s.rotateKMS()
 	s.write("master.key", strings.Repeat("2", 64))
 	s.write("far/RESTIC_PASSWORD", "another")
-	s.write("certs/ca.pem", "another")
-	wantUnsaved(t, w, "ca.pem of this host, "+added+", the backup target far, the master key")
+	wantUnsaved(t, w, added+", the backup target far, the master key")
 
 	// The user keeps the earlier file after an incomplete save.
 	near := s.read("near.env")

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -51,7 +50,6 @@ func (m Machine) Restore(ctx context.Context, b Bundle, o Options) error {
 	}
 	err = m.restoreMaster(ctx, b.MasterKey)
 	for _, h := range hosts {
-		err = errors.Join(err, m.restoreSharedCA(h.SharedCA))
 		m.compareInstallations(h.Targets)
 		if !m.isPod() {
 			err = errors.Join(err, m.restoreFiles(ctx, h))
@@ -110,7 +108,7 @@ func (m Machine) selectHosts(b Bundle, from string) (selected []machines.Secrets
 	for _, id := range saved {
 		if h := b.Hosts[id]; slices.Contains(own, id) {
 			selected = append(selected, h)
-		} else if h.KMSKeys != nil || h.Targets != nil || h.SharedCA != nil || h.PairKey != nil {
+		} else if h.KMSKeys != nil || h.Targets != nil || h.PairKey != nil {
 			m.printf("skipped the keys of the host %q: if it has lost them, run the command there, or pass --from on its successor", id)
 		}
 	}
@@ -142,14 +140,6 @@ func (m Machine) restoreMaster(ctx context.Context, text string) error {
 		return fmt.Errorf("%s has another master key: if the saved one is right, copy and delete the present one, repeat the command, and restart Tarn", place)
 	}
 	return nil
-}
-
-func (m Machine) restoreSharedCA(text []byte) error {
-	if text != nil && m.isPod() && m.cfg.Mode == config.Router {
-		m.printf("skipped %s: if its host has lost it, run the command in that controller's pod", certs.AuthorityFile)
-		return nil
-	}
-	return m.createFile(filepath.Join(m.cfg.HostRoot, machines.SharedCAFile(m.cfg)), text)
 }
 
 func (m Machine) canHoldCA() bool { return len(m.cfg.Hosts) > 0 && m.cfg.KeyService.Dir == "" }

@@ -1,6 +1,7 @@
 package keybundle
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -60,7 +61,7 @@ func TestHostKeepsOtherKeys(t *testing.T) {
 	for _, name := range plainFiles {
 		before[name] = host.read(name)
 	}
-	mentions(t, host.restore(old.save()), "has another master key", "ca.pem differs", "near.env differs", "far differs")
+	mentions(t, host.restore(old.save()), "has another master key", "near.env differs", "far differs")
 	mentions(t, host.read("kms.keys"), own, old.kmsKey())
 	for name, text := range before {
 		if host.read(name) != text {
@@ -86,7 +87,7 @@ func TestControllerCreatesSecrets(t *testing.T) {
 	mentions(t, pod.output, "kept the Secret kms, which no controller has read", "master is up to date")
 	mentions(t, string(pod.secret("kms")["kms.keys"]), old.kmsKey())
 	mentions(t, string(pod.secret("near")["RESTIC_PASSWORD"]), "near1")
-	if again := pod.save(); again.MasterKey != b.MasterKey || again.Hosts[""].SharedCA == nil || pod.read("master.key")+pod.read("kms.keys") != "" {
+	if again := pod.save(); again.MasterKey != b.MasterKey || pod.read("master.key")+pod.read("kms.keys") != "" {
 		t.Errorf("the keys are in the wrong place: %+v", again)
 	}
 }
@@ -104,7 +105,7 @@ func TestControllerKeepsOtherSecrets(t *testing.T) {
 		merged := regexp.MustCompile(`kms-\w{8}`).FindString(err.Error())
 		mentions(t, string(pod.secret(merged)["kms.keys"]), old.kmsKey(), pod.kmsKey())
 	}
-	pod.Directory.Address = ":9806" // other hosts can have the saved key
+	pod.Hosts = config.Hosts{{Name: "a", InCluster: true}, {Name: "b"}} // other hosts can have the saved key
 	mentions(t, pod.restore(old.save()), "has another master key")
 }
 
@@ -135,7 +136,6 @@ func TestWrongPlacesAreRefused(t *testing.T) {
 	mentions(t, s.restore(b), "near is not configured: add it with the repository /backups")
 	s.HostRoot = t.TempDir()
 	mentions(t, s.restore(b), "no lasting place")
-	mentions(t, newRouter(t, nil).save().Missing, "run the command on each host")
 	s.Mode = config.Node
 	_, err := Open(s.Config, t.Log)
 	mentions(t, err, "a node has no keys")
@@ -176,4 +176,14 @@ func TestTheRepositoryIDReturnsBesideOtherSecrets(t *testing.T) {
 	check(t, seen.Store(strings.Repeat("b", 64), ""))
 	mentions(t, host.restore(old.save()), "near.env differs")
 	mentions(t, host.output, "names another repository for the backup target near")
+}
+
+// 0.6.0 also saved the CA of its shared certificates, which has no use now.
+func TestKeysThatWereSavedWithASharedCAStillOpen(t *testing.T) {
+	master := strings.Repeat("1", 64)
+	b, err := parse(fmt.Appendf(nil, `{"format":%q,"masterKey":%q,"hosts":{"":{"sharedCA":"Y2E="}}}`, format, master))
+	check(t, err)
+	host := newHost(t)
+	check(t, host.restore(b))
+	mentions(t, host.read("master.key"), master)
 }

@@ -7,14 +7,11 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/auth/kms/provider"
 	"github.com/tarn-csi/tarn/pkg/base/admin"
 	"github.com/tarn-csi/tarn/pkg/config"
@@ -78,8 +75,6 @@ func (m Machine) collect(ctx context.Context) Bundle {
 		}
 		b.Authority = all.Authority
 		maps.Copy(b.Hosts, all.Hosts)
-	} else if m.cfg.Mode == config.Router {
-		b.lacks("the keys of the hosts", "a router needs the setting hosts to read them: run the command on each host")
 	}
 	if _, isRead := b.Hosts[m.id()]; !isRead && m.cfg.HasPools() {
 		var err error
@@ -116,11 +111,8 @@ func (m Machine) describe(b Bundle) {
 	}
 	saved(b.MasterKey != "", "the master key")
 	saved(b.Authority != nil, "the CA and the list of machines")
-	hasSharedCA := false
 	for _, id := range slices.Sorted(maps.Keys(b.Hosts)) {
 		h, from := b.Hosts[id], " from "+cmp.Or(id, "this host")
-		hasSharedCA = hasSharedCA || h.SharedCA != nil
-		saved(h.SharedCA != nil, certs.AuthorityFile+from)
 		saved(h.PairKey != nil, "the pair's key"+from)
 		saved(h.KMSKeys != nil, "the KMS keys"+from)
 		for _, k := range h.KMS {
@@ -139,8 +131,5 @@ func (m Machine) describe(b Bundle) {
 				}
 			}
 		}
-	}
-	if _, err := os.Stat(filepath.Join(m.cfg.Directory.CertDir, certs.CertFile)); err == nil && m.cfg.SharedCertificates && !hasSharedCA {
-		m.printf("warning: the CA of the shared certificates is in another place: back it up yourself")
 	}
 }

@@ -58,17 +58,17 @@ func newHost(t *testing.T) *site {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	s := &site{Config: config.Default(), t: t}
 	s.Mode, s.StateDir, s.RunDir, s.Pools = config.Controller, dir, dir, []config.Pool{{Name: "tank", CHAP: "derived"}}
-	s.MasterKeyFile, s.KMSKeyFile, s.Directory.CertDir = dir+"/master.key", dir+"/kms.keys", dir+"/certs/host"
+	s.MasterKeyFile, s.KMSKeyFile = dir+"/master.key", dir+"/kms.keys"
 	s.KMS = []config.KMS{{Name: "local", Endpoint: "unix://" + dir + "/run/tarn/kms.sock"}}
 	s.Backup.Targets = []config.BackupTarget{{Name: "near", Repository: "/backups", Secrets: dir + "/near.env"}, {Name: "far", Secrets: dir + "/far"}}
 	return s
 }
 
 // plainFiles are the files of withKeys, except for the KMS keys.
-var plainFiles = []string{"master.key", "certs/ca.pem", "near.env", "far/RESTIC_PASSWORD", "far/RCLONE_CONFIG"}
+var plainFiles = []string{"master.key", "near.env", "far/RESTIC_PASSWORD", "far/RCLONE_CONFIG"}
 
 func (s *site) withKeys(digit string) *site {
-	for i, text := range []string{strings.Repeat(digit, 64) + "\n", "ca" + digit, "# near\nRESTIC_PASSWORD=near" + digit, "far" + digit, "[remote]\n"} {
+	for i, text := range []string{strings.Repeat(digit, 64) + "\n", "# near\nRESTIC_PASSWORD=near" + digit, "far" + digit, "[remote]\n"} {
 		s.write(plainFiles[i], text)
 	}
 	_, err := provider.Rotate(s.t.Context(), s.KMSKeyFile)

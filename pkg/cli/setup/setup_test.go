@@ -156,10 +156,10 @@ func TestStandbyHostGetsNoSecondMasterKey(t *testing.T) {
 	for imported, want := range map[string]string{"rpool": "copy the master key", "rpool\ntank": "Create the master key"} {
 		h := newFakeHost(t)
 		h.answers["zpool list"] = imported
-		if err := os.WriteFile(h.file, []byte(h.template+"\ndirectory: {address: 9806}"), 0o600); err != nil {
+		if err := os.WriteFile(h.file, []byte(h.template+"\nhostName: a\nhosts: [{name: a, address: 192.0.2.10, pools: [{name: tank}]}]"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if out := h.init(t, Options{Pool: "tank", Yes: true}, ""); !strings.Contains(out, want) {
+		if out := h.init(t, Options{Yes: true}, ""); !strings.Contains(out, want) {
 			t.Errorf("want %q:\n%s", want, out)
 		}
 	}

@@ -130,7 +130,7 @@ func (m *Mover) withZpool(ctx context.Context, name string, fn func(context.Cont
 		found.Zpool = zfs.PoolOf(p.Parent)
 	}
 	if m.cfg.Movable == nil {
-		return found, fault.New(fault.Precondition, "nodes cannot follow a pool of this host, because its directory is off: start tarn with --directory-address")
+		return found, fault.New(fault.Precondition, "nodes cannot follow a pool of this host, because it has no list of hosts: describe it in hosts")
 	}
 	var pools []*pool.Pool
 	var standby error
@@ -238,7 +238,7 @@ func subscribedUsers(ctx context.Context, r DrainRequest, name string, volumes [
 	}
 	problem := "these nodes use the pool, but do not subscribe to this host's directory: " + volume.ShortList(missing)
 	if !r.Force {
-		return nil, fault.New(fault.Precondition, "%s; let their pods start, check Tarn and `directory.servers` or `directory.pools` there, or accept I/O errors on these nodes with --force", problem)
+		return nil, fault.New(fault.Precondition, "%s; let their pods start, check Tarn and its list of hosts there, or accept I/O errors on these nodes with --force", problem)
 	}
 	progress("warning: " + problem)
 	return slices.DeleteFunc(users, func(n string) bool { return slices.Contains(missing, n) }), nil

@@ -150,7 +150,7 @@ func TestDrainNeedsTheNodesUnlessForced(t *testing.T) {
 
 func TestDrainRefusesWhatCannotMove(t *testing.T) {
 	_, err := rig.New(t).Mover().Drain(t.Context(), move.DrainRequest{Pool: "tank"}, nil, nil)
-	rig.WantKind(t, err, fault.Precondition, "--directory-address")
+	rig.WantKind(t, err, fault.Precondition, "no list of hosts")
 	_, err = rig.NewMovableHost(t).Mover().UndoDrain(t.Context(), "tnak")
 	rig.WantKind(t, err, fault.NotFound, "use one of tank")
 }

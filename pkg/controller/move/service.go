@@ -33,7 +33,7 @@ type Service struct {
 func (m *Mover) Service(ctx context.Context, zpool string, last report.Reconcile) (Service, error) {
 	pools := slices.DeleteFunc(m.pools.All(), func(p *pool.Pool) bool { return zfs.PoolOf(p.Parent) != zpool })
 	if len(pools) == 0 || m.cfg.Movable == nil {
-		return Service{}, fault.New(fault.Precondition, "the daemon has no movable pool in the ZFS pool %q: set pools and directory.address in its configuration", zpool)
+		return Service{}, fault.New(fault.Precondition, "the daemon has no movable pool in the ZFS pool %q: list that pool under this host in hosts", zpool)
 	}
 	// A pair that receives a copy has nothing to announce yet.
 	pools = slices.DeleteFunc(pools, func(p *pool.Pool) bool { return p.ImportState().Role.IsStandby })

@@ -41,7 +41,7 @@ func (g *Registry) Create(ctx context.Context, req provision.CreateRequest, orde
 	isOwnEmptyVolume := c != nil && c.IsNamed(req.Name) && c.Assignment.From == ""
 	switch {
 	case !order.IsChecked:
-		return volume.Volume{}, fault.New(fault.Precondition, "parameter rebind needs the Kubernetes API: set --kubeconfig")
+		return volume.Volume{}, fault.New(fault.Precondition, "parameter rebind needs the Kubernetes API: run Tarn in a cluster")
 	case c == nil || isOwnEmptyVolume:
 		return g.createEmpty(ctx, w, order)
 	}

@@ -47,7 +47,7 @@ func NoPoolsError(c config.Config) error {
 // ReplicationSocket is like Socket, but refuses a configuration without replication.
 func ReplicationSocket(c config.Config) (string, error) {
 	if c.HasPools() && !c.Replicates() {
-		return "", fault.New(fault.Precondition, "replication is off: list the storage hosts in replication.hosts on each of them, and restart Tarn")
+		return "", fault.New(fault.Precondition, "replication is off: list the pool under a second host in hosts")
 	}
 	return Socket(c)
 }

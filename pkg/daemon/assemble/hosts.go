@@ -12,12 +12,12 @@ import (
 )
 
 // Hosts returns the storage hosts of a router.
-func Hosts(c config.Config, tlsFiles *certs.Source, log logrus.FieldLogger, options ...grpc.DialOption) (*hosts.Set, error) {
+func Hosts(c config.Config, tlsSource *certs.Source, log logrus.FieldLogger, options ...grpc.DialOption) (*hosts.Set, error) {
 	name, err := os.Hostname()
 	if err != nil {
 		return nil, err
 	}
 	return hosts.New(hosts.Config{
-		Driver: c.DriverName, Routing: c.Routing, RetiredPools: c.RetiredPools, Name: name, TLS: tlsFiles.Client, DialOptions: options, Log: log,
+		Driver: c.DriverName, Routing: c.Routing, RetiredPools: c.RetiredPools, Name: name, TLS: tlsSource.Client, DialOptions: options, Log: log,
 	}), nil
 }

@@ -27,10 +27,7 @@ func (c *Checker) independentKeys(ctx context.Context, pool string) Finding {
 	if c.cfg.MasterKeySecret != "" {
 		return fail(what, "put the key into masterKeyFile on both hosts, and remove masterKeySecret", "the master key comes from Kubernetes, which a failover must not need")
 	}
-	files := []string{c.cfg.MasterKeyFile, c.cfg.Directory.CertDir}
-	if len(c.cfg.Hosts) > 0 {
-		files = append(files, c.cfg.StateDir)
-	}
+	files := []string{c.cfg.MasterKeyFile, c.cfg.StateDir}
 	var unknown []string
 	for _, k := range c.cfg.KMS {
 		socket, err := config.KMSSocketPath(k.Endpoint)

@@ -43,7 +43,7 @@ func newClusterChecker(t *testing.T, f files, changed tools) *Checker {
 	}
 	maps.Copy(all, changed)
 	c := newTestChecker(t, clusterFiles.with(f), all)
-	c.cfg.Directory.Address = ":9806"
+	c.cfg.Hosts = config.Hosts{{Name: "a"}}
 	c.checkCache = func(string) error {
 		if c.host.exists("volatile") {
 			return errors.New("the cache is on")

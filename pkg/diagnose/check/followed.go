@@ -8,9 +8,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/directory"
 )
 
-// followedPools compares a node's directory.pools with the pools that the hosts report.
+// followedPools compares a node's list of hosts with the pools that the hosts report.
 func (c *Checker) followedPools(answers []directory.Answer, reports map[string][]directory.Report) (list []Finding) {
-	listed := c.cfg.Directory.MovablePools()
+	listed := c.cfg.Directory.Pools
 	pools := slices.Concat(slices.Collect(maps.Keys(listed)), slices.Collect(maps.Keys(reports)))
 	slices.Sort(pools)
 	for _, pool := range slices.Compact(pools) {
@@ -25,7 +25,7 @@ func (c *Checker) followedPools(answers []directory.Answer, reports map[string][
 		}
 		found := c.sameHosts(pool, reports[pool])
 		if len(unlisted) > 0 && found.Status != Fail {
-			found = warn("hosts of pool "+pool, "list all hosts of the pool in directory.pools (Helm: router.pools)",
+			found = warn("hosts of pool "+pool, "list the pool under each of its hosts in hosts",
 				"this node would not follow the pool to %s", strings.Join(unlisted, " or "))
 		}
 		list = append(list, found)

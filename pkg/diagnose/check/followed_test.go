@@ -23,7 +23,7 @@ func TestNodeComparesItsPoolsWithTheHosts(t *testing.T) {
 	found := c.Directories(answers, nil)
 	want(t, named(t, found, "hosts of pool pair"), OK)
 	want(t, named(t, found, "hosts of pool grown"), Warn, "not follow the pool to a")
-	want(t, named(t, found, "hosts of pool forgotten"), Warn, "directory.pools")
+	want(t, named(t, found, "hosts of pool forgotten"), Warn, "under each of its hosts")
 	want(t, named(t, found, "hosts of pool mistyped"), Warn, "fewer than two")
 	if slices.ContainsFunc(found, func(f Finding) bool { return f.Name == "hosts of pool single" }) {
 		t.Errorf("a pool with one host has a finding: %v", found)

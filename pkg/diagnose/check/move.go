@@ -21,7 +21,7 @@ import (
 // before the chroot into the host's root directory, and before Run.
 func (c *Checker) Directories(answers []directory.Answer, err error) []Finding {
 	if err != nil {
-		return []Finding{fail("directory", "create certificates with `tarn cert`, and set directory.certDir", "%v", err)}
+		return []Finding{fail("directory", "run this command as root, or let this machine join again", "%v", err)}
 	}
 	c.locations = directory.Locate(nil, answers)
 	var list []Finding
@@ -31,13 +31,10 @@ func (c *Checker) Directories(answers []directory.Answer, err error) []Finding {
 		for _, p := range c.cfg.Pools {
 			hosts[p.Name] = []directory.Report{{Host: "this host", Identity: c.cfg.Identity(p, master)}}
 		}
-		if len(c.cfg.Directory.Servers) == 0 && !c.isAloneBehindRouter() {
-			list = append(list, warn("directory", "list all storage hosts in directory.servers", "the other hosts are unknown, so their settings were not compared"))
-		}
 	}
 	for _, a := range answers {
 		if a.Err != nil {
-			list = append(list, warn("directory "+a.Server, "start Tarn there with --directory-address, and check the firewall and the certificates", "%v", a.Err))
+			list = append(list, warn("directory "+a.Server, "start Tarn there, and check the firewall and `tarn machines list`", "%v", a.Err))
 			continue
 		}
 		list = append(list, ok("directory "+a.Server, "answers; subscribers: %d", len(a.Subscribers)))
@@ -45,7 +42,7 @@ func (c *Checker) Directories(answers []directory.Answer, err error) []Finding {
 			hosts[r.Pool] = append(hosts[r.Pool], r)
 		}
 	}
-	if c.cfg.Mode == config.Node && len(c.cfg.Directory.Servers) == 0 {
+	if c.cfg.Mode == config.Node {
 		return append(list, c.followedPools(answers, hosts)...)
 	}
 	for _, pool := range slices.Sorted(maps.Keys(hosts)) {

@@ -14,7 +14,7 @@ import (
 
 func TestHostsOfAPoolAreCompared(t *testing.T) {
 	c := newTestChecker(t, files{"sys/module/zfs/": ""}, nil)
-	c.cfg.Directory.Address = ":9806"
+	c.cfg.Hosts, c.cfg.Directory.Servers = config.Hosts{{Name: "a"}}, []string{"a", "b"}
 	answer := func(host string, state directory.State, cfg config.Config, key string) directory.Answer {
 		return directory.Answer{Server: host, Reports: []directory.Report{{
 			Key: directory.Key{Pool: "tank", Protocol: "nfs"}, Host: host, HostID: "id-" + host, State: state, Addresses: []string{host + ":2049"},
@@ -54,7 +54,7 @@ func TestHostsThatReplicateNeedTheirOwnIDsOnlyForSharedDisks(t *testing.T) {
 		{name: "own disks", tools: tools{"zpool get": {out: "off\n"}}, want: OK},
 		{name: "multihost", tools: tools{"zpool get": {out: "on\n"}}, want: Fail, words: []string{"the same hostid"}},
 	}, func(c *Checker) (found Finding) {
-		c.cfg.Directory.Address, c.cfg.Replication.Hosts = ":9806", []string{"a", "b"}
+		c.cfg.Hosts, c.cfg.Replication.Hosts = config.Hosts{{Name: "a"}}, []string{"a", "b"}
 		var reports []directory.Report
 		for _, host := range c.cfg.Replication.Hosts {
 			reports = append(reports, directory.Report{Host: host, HostID: "1", Addresses: []string{host}, Identity: c.cfg.Identity(c.cfg.Pools[0], nil)})
@@ -78,7 +78,7 @@ func TestMultihostAndHostID(t *testing.T) {
 		{name: "on", tools: tools{"zpool get": {out: "on\n"}}, want: OK},
 		{name: "off", tools: tools{"zpool get": {out: "off\n"}}, want: Warn, words: []string{"zpool set multihost=on tank"}},
 	}, func(c *Checker) (found Finding) {
-		c.cfg.Directory.Address = ":9806"
+		c.cfg.Hosts, c.cfg.Directory.Servers = config.Hosts{{Name: "a"}}, []string{"a", "b"}
 		client, err := zfs.New(c.run, commandTimeout)
 		if err != nil {
 			t.Error(err)

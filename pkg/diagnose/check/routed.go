@@ -37,5 +37,5 @@ func Handle(on *link.Server, cfg config.Config, backup Backup, r *run.Runner, re
 
 // isAloneBehindRouter reports whether this host has its directory only for a router, and not to move pools.
 func (c *Checker) isAloneBehindRouter() bool {
-	return c.cfg.AcceptsRouters() && len(c.cfg.Directory.Servers) == 0 && !c.cfg.Replicates() && c.cluster() == nil
+	return c.cfg.HasMovablePools() && len(c.cfg.Directory.Servers) == 0 && !c.cfg.Replicates() && c.cluster() == nil
 }

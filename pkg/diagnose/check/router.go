@@ -94,7 +94,7 @@ func (c *Checker) hostSettings(h *hosts.Host) (list []Finding) {
 		case slices.Contains(c.cfg.RetiredPools, r.Pool):
 			add(warn(what, "remove the pool from that host's configuration", "pool %s is retired, so the router reports its volumes as deleted", r.Pool))
 		case i < 0 || !slices.Contains(c.cfg.Routing.Pools[i].Hosts, h.Server):
-			add(warn(what, "add the pool with this host to router.pools", "the router does not use pool %s at this address", r.Pool))
+			add(warn(what, "list the pool under this host in hosts", "the router does not use pool %s at this address", r.Pool))
 		}
 		if !c.cfg.Serves(r.Protocol) {
 			add(warn(what, "enable it in `protocols` of the router and the nodes, or disable it on the host", "the host serves %s, but the router does not", r.Protocol))
@@ -140,7 +140,7 @@ func routedPool(p hosts.Pool, fleet status.Fleet, list func() ([]report.Entry, e
 		return ok(what, "is cordoned on %s and still in use (volumes: %d, snapshots: %d, in the trash: %d, deleted but needed: %d)",
 			p.Host.Name, volumes, snapshots, sum.Trash.Volumes, sum.Deleted)
 	}
-	return ok(what, "is cordoned and empty, so it can be retired: move it from router.pools to retiredPools")
+	return ok(what, "is cordoned and empty, so it can be retired: move it from hosts to retiredPools")
 }
 
 func summaryOf(pool string, fleet status.Fleet) (status.PoolSummary, bool) {

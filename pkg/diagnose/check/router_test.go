@@ -56,7 +56,7 @@ func TestTheStateOfARunningRouter(t *testing.T) {
 
 func TestASingleHostBehindARouterNeedsNoPartner(t *testing.T) {
 	c := newTestChecker(t, nil, nil)
-	c.cfg.Directory.Address, c.cfg.Routing.Port = ":9806", config.DefaultRouterPort
+	c.cfg.Hosts = config.Hosts{{Name: "a"}}
 	if list := c.Directories(nil, nil); Worst(list) != OK {
 		t.Errorf("got %+v", list)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"path/filepath"
 	"runtime"
 	"sync/atomic"
 	"syscall"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/directory"
+	"github.com/tarn-csi/tarn/test/fake/fakeca"
 )
 
 // BenchmarkChange measures one change, from Publish to the last ACK. Each
@@ -33,17 +33,13 @@ func BenchmarkChange(b *testing.B) {
 func measureChange(b *testing.B, v variant, resources, subscribers int) {
 	ctx, cancel := context.WithTimeout(b.Context(), 5*time.Minute)
 	defer cancel()
-	dir, log := b.TempDir(), logrus.New()
-	must(b, certs.Create(dir, nil))
-	files, err := certs.Open(filepath.Join(dir, certs.HostDir), log)
-	must(b, err)
+	source, log := fakeca.New(b).Source(certs.Host, "a"), logrus.New()
 	socket, err := net.Listen("tcp", "127.0.0.1:0")
 	must(b, err)
 	server, listener, done := New(log), &countingListener{Listener: socket}, make(chan error)
-	go func() { done <- server.Serve(ctx, listener, files.Server()) }()
+	go func() { done <- server.Serve(ctx, listener, source.Server()) }()
 	b.Cleanup(func() {
 		must(b, <-done)
-		must(b, files.Close())
 	})
 	var reports []directory.Report
 	for i := range resources {
@@ -55,7 +51,7 @@ func measureChange(b *testing.B, v variant, resources, subscribers int) {
 	for i := range subscribers {
 		from := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(i>>8), byte(i))}} // the server limits each address
 		dial := grpc.WithContextDialer(func(ctx context.Context, to string) (net.Conn, error) { return from.DialContext(ctx, "tcp", to) })
-		conn, err := grpc.NewClient(socket.Addr().String(), dial, grpc.WithTransportCredentials(credentials.NewTLS(files.Client(""))))
+		conn, err := grpc.NewClient(socket.Addr().String(), dial, grpc.WithTransportCredentials(credentials.NewTLS(source.Client(""))))
 		must(b, err)
 		b.Cleanup(func() { must(b, conn.Close()) })
 		must(b, acknowledgeAll(ctx, v, conn))

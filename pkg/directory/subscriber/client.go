@@ -110,7 +110,7 @@ func explain(server string, err error) error {
 		cause += ": give both sides valid certificates from the same CA"
 	case strings.Contains(cause, "certificate"): // Package certs has named the remedy.
 	case code == codes.Unavailable || code == codes.DeadlineExceeded || code == codes.Unimplemented:
-		cause += ": check that Tarn runs there with --directory-address, and read its log"
+		cause += ": check that Tarn runs there and has joined, and read its log"
 	}
 	return fmt.Errorf("cannot read the directory at %s: %s", server, cause)
 }

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"path/filepath"
 	"reflect"
 	"runtime"
 	"strings"
@@ -28,6 +26,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
 	"github.com/tarn-csi/tarn/test/bubble"
+	"github.com/tarn-csi/tarn/test/fake/fakeca"
 )
 
 var tank = directory.Key{Pool: "tank", Protocol: "nfs"}
@@ -282,7 +281,7 @@ func TestQuery(t *testing.T) {
 		s.start("[fe80::1%eth0]").says(directory.Degraded)
 		s.start("b")
 		answers := Query(t.Context(), s.Options)
-		for i, want := range []string{"degraded", "has not read its pools", "--directory-address"} {
+		for i, want := range []string{"degraded", "has not read its pools", "runs there and has joined"} {
 			if got := answers[i]; got.Server != s.Servers[i] || !strings.Contains(fmt.Sprint(got), want) {
 				t.Errorf("got %+v, want %q", got, want)
 			}
@@ -292,15 +291,7 @@ func TestQuery(t *testing.T) {
 
 func TestWrongCertificate(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
-		newCA := func() *certs.Source {
-			dir := t.TempDir()
-			must(t, certs.Create(dir, nil))
-			files, err := certs.Open(filepath.Join(dir, certs.HostDir), s.Log)
-			must(t, err)
-			t.Cleanup(func() { must(t, files.Close()) })
-			return files
-		}
-		ours, foreign := newCA(), newCA()
+		ours, foreign := fakeca.New(t).Source(certs.Host, "a"), fakeca.New(t).Source(certs.Host, "a")
 		s.serverTLS, s.TLS = ours.Server(), ours.Client
 		s.start("a").says(directory.Online)
 		s.follow()
@@ -323,39 +314,29 @@ func TestWrongCertificate(t *testing.T) {
 
 func TestReplacedCAEndsOpenStreams(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
-		dir := t.TempDir()
-		open := func(name string) *certs.Source {
-			files, err := certs.Open(filepath.Join(dir, name), s.Log)
-			must(t, err)
-			t.Cleanup(func() { must(t, files.Close()) })
-			return files
-		}
-		must(t, errors.Join(certs.Create(dir+"/old", nil), certs.Create(dir+"/new", nil)))
-		s.serverTLS, s.TLS = open("old/host").Server(), open("old/node").Client
+		old, next := fakeca.New(t), fakeca.New(t)
+		host, node := old.Source(certs.Host, "a"), old.Source(certs.Node, s.Node)
+		s.serverTLS, s.TLS = host.Server(), func(string) *tls.Config { return node.Client("127.0.0.1") }
 		a := s.start("a").says(directory.Online)
 		s.follow()
 		s.expect(5*time.Minute, "located@a")
 
-		must(t, errors.Join(os.RemoveAll(dir+"/old/host"), os.Rename(dir+"/new/host", dir+"/old/host")))
+		next.Equip(host, certs.Host, "a")
 		s.expect(time.Minute, "unknown@a")
 		if got := a.Subscribers(); len(got) > 0 {
 			t.Errorf("the old certificate is still subscribed: %+v", got)
 		}
 		s.expectLog(logrus.WarnLevel, "no longer trusted", 1)
 
-		must(t, errors.Join(os.RemoveAll(dir+"/old/node"), os.Rename(dir+"/new/node", dir+"/old/node")))
+		next.Equip(node, certs.Node, s.Node)
 		s.expect(2*time.Second, "located@a")
 	})
 }
 
 func TestIdleConnectionsDoNotDisplaceANode(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
-		dir := t.TempDir()
-		must(t, certs.Create(dir, nil))
-		files, err := certs.Open(filepath.Join(dir, certs.HostDir), s.Log)
-		must(t, err)
-		t.Cleanup(func() { must(t, files.Close()) })
-		s.serverTLS, s.TLS = files.Server(), files.Client
+		source := fakeca.New(t).Source(certs.Host, "a")
+		s.serverTLS, s.TLS = source.Server(), source.Client
 		a := s.start("a").says(directory.Online)
 		s.follow()
 		s.expect(0, "located@a")
@@ -392,7 +373,7 @@ func TestANodeSubscribesOnlyUnderItsOwnNameAndUntilItsRemoval(t *testing.T) {
 			cert, err := key.With(leaf, ca.Certificate().Raw)
 			must(t, errors.Join(keyErr, issueErr, err))
 			source := &certs.Source{}
-			source.SetOwn("", cert, ca.Certificate(), func(peer certs.Subject) error {
+			source.Set("", cert, ca.Certificate(), func(peer certs.Subject) error {
 				if isRemoved.Load() && peer.Name == "n1" {
 					return errors.New("removed")
 				}

@@ -25,7 +25,7 @@ func TestARemovedHostCannotRedirectIO(t *testing.T) {
 			cert, err := key.With(leaf, ca.Certificate().Raw)
 			must(t, errors.Join(keyErr, issueErr, err))
 			var source certs.Source
-			source.SetOwn("identity", cert, ca.Certificate(), func(peer certs.Subject) error {
+			source.Set("identity", cert, ca.Certificate(), func(peer certs.Subject) error {
 				if peer.Name == "a" && isRemoved.Load() {
 					return errors.New("a was removed")
 				}

@@ -52,7 +52,7 @@ func Dial(address string, config *tls.Config, options ...grpc.DialOption) (*grpc
 func explain(err error) string {
 	switch cause := status.Convert(err).Message(); {
 	case strings.Contains(cause, "remote error: tls:"):
-		return cause + ": use a current router certificate from `tarn cert`, or with the setting hosts, check the clocks and `tarn machines list`, and move a router away from a name that was ever removed"
+		return cause + ": check the clocks and `tarn machines list`, and move a router away from a name that was ever removed"
 	case strings.Contains(cause, "while dialing"):
 		return cause + ": open this port for the routers in the host's firewall"
 	case status.Code(err) == codes.Unimplemented:

@@ -1,20 +1,11 @@
 package machines
 
-import (
-	"path/filepath"
-
-	"github.com/tarn-csi/tarn/pkg/auth/certs"
-	"github.com/tarn-csi/tarn/pkg/config"
-)
-
 // Secrets is a host's part of the saved keys. The only allowed change is a new optional field.
 type Secrets struct {
 	HostKeys
 	Targets []Target `json:"targets,omitempty"`
 	// HasEncryptedVolumes is true if the host's daemon knows a volume with a wrapped key.
 	HasEncryptedVolumes bool `json:"hasEncryptedVolumes,omitempty"`
-	// SharedCA is the content of SharedCAFile.
-	SharedCA []byte `json:"sharedCA,omitempty"`
 	// Unreadable has an error message for each secret that is omitted.
 	Unreadable []string `json:"unreadable,omitempty"`
 }
@@ -30,12 +21,4 @@ type Target struct {
 	// Entries has the form of a Secret or a directory. File is set too if the secrets were in one file.
 	Entries map[string][]byte `json:"entries"`
 	File    []byte            `json:"file,omitempty"`
-}
-
-// SharedCAFile returns the path on a host at which `tarn cert` keeps its CA.
-func SharedCAFile(c config.Config) string {
-	if c.HostRoot != "" { // the certificates are a mount of the container
-		return filepath.Join(c.StateDir, "certs", certs.AuthorityFile)
-	}
-	return filepath.Join(c.Directory.CertDir, "..", certs.AuthorityFile)
 }

@@ -32,7 +32,7 @@ func (r *Router) matching(d demand) []hosts.Pool {
 // candidates returns those of the pools that meet the demand. If the list is empty, the error gives the reasons.
 func (r *Router) candidates(d demand, pools []hosts.Pool) ([]candidate, error) {
 	if len(pools) == 0 {
-		return nil, fault.New(fault.Invalid, "parameter poolSelector matches no pool: compare it with the labels in router.pools")
+		return nil, fault.New(fault.Invalid, "parameter poolSelector matches no pool: compare it with the labels in hosts")
 	}
 	var list []candidate
 	var reasons []string

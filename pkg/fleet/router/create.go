@@ -127,7 +127,7 @@ func otherHostError(source hosts.Pool) error {
 
 func (c *creation) inSelectedPool(ctx context.Context) error {
 	if c.router.placements == nil {
-		return fault.New(fault.Precondition, "parameter poolSelector needs the Kubernetes API, where the router records its choice: use the parameter pool, or set --kubeconfig")
+		return fault.New(fault.Precondition, "parameter poolSelector needs the Kubernetes API, where the router records its choice: use the parameter pool")
 	}
 	list, refusal := c.choices(ctx)
 	bytes := c.request.GetCapacityRange().GetRequiredBytes()

@@ -11,7 +11,6 @@ import (
 	"testing/fstest"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
@@ -21,8 +20,7 @@ import (
 // keyless is a router whose hosts have no master key.
 type keyless struct{}
 
-func (keyless) CheckKey() error                 { return nil }
-func (keyless) SharedSecret() (chap.Key, error) { return make(chap.Key, chap.KeySize), nil }
+func (keyless) CheckKey() error { return nil }
 
 func tokenOf(account, node string) string {
 	return strings.NewReplacer("tarn-node", account, "worker-1", node).Replace(validToken)

@@ -36,9 +36,8 @@ type Pools interface {
 type Keeper struct {
 	API   *kube.Client
 	Pools Pools
-	// Router is nil on a storage host.
-	Router Router
-	// Authority is nil unless pods get certificates. Only those of HostAccount get that of a storage host.
+	// Router and Authority are nil on a storage host. Only the pods of HostAccount get a host's certificate.
+	Router      Router
 	Authority   Authority
 	HostAccount string
 	// Founder is the name of another host, if only that host may decide to create the master key.
@@ -96,7 +95,8 @@ func (k *Keeper) keyOrSharedSecret(ctx context.Context) chap.Key {
 	master, err := k.obtainMaster(ctx)
 	if errors.Is(err, errNoMaster) {
 		k.report(ctx, status.MasterKeyMissing, k.checkUnneeded(ctx))
-		shared, err := k.Router.SharedSecret()
+		// All routers must present the same certificate, so that pods still get their own certificates and zones.
+		shared, err := k.Authority.DeriveSecret("key service")
 		if err != nil {
 			k.report(ctx, status.KeyServiceUnavailable, err)
 		}

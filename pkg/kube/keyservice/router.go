@@ -3,8 +3,6 @@ package keyservice
 import (
 	"context"
 	"fmt"
-
-	"github.com/tarn-csi/tarn/pkg/auth/chap"
 )
 
 // Router is what a Keeper needs to serve for many storage hosts. Such a Keeper creates a master
@@ -13,9 +11,6 @@ type Router interface {
 	// CheckKey returns an error while the hosts have not confirmed the master key. Unlike
 	// Pools.MasterKeyError, it lets nodes get their keys although a further host has a wrong one.
 	CheckKey() error
-	// SharedSecret returns a secret that all replicas have. Without a master key, the service's
-	// certificate derives from it, so that nodes can still fetch their zones.
-	SharedSecret() (chap.Key, error)
 }
 
 // checkUnneeded returns an error if a pool needs the master key that the router lacks.

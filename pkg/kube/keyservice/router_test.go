@@ -19,8 +19,7 @@ import (
 
 type fakeRouter struct{ unconfirmed error }
 
-func (r fakeRouter) CheckKey() error               { return r.unconfirmed }
-func (fakeRouter) SharedSecret() (chap.Key, error) { return chap.Key("shared"), nil }
+func (r fakeRouter) CheckKey() error { return r.unconfirmed }
 
 // replica is a running router, and a node that reaches only this replica.
 type replica struct {
@@ -35,7 +34,7 @@ func (w *world) startRouter(t *testing.T, router fakeRouter) replica {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	k := w.keeper(t)
-	k.Router, k.Listen = router, func() (net.Listener, error) { return l, nil }
+	k.Router, k.Authority, k.Listen = router, echo{}, func() (net.Listener, error) { return l, nil }
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { k.Run(ctx) })

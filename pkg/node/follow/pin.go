@@ -117,7 +117,7 @@ func (p pin) refusal(r directory.Report) string {
 	}
 	advice := "; an older copy would corrupt mounted volumes: bring back the original pool, or give it up by stopping the pods of its volumes on all nodes"
 	if p.Server != "" && p.Host != r.Host {
-		advice += ", and only then take " + p.Server + " out of directory.servers or directory.pools"
+		advice += ", and only then take " + p.Server + " out of the list of hosts"
 	}
 	return cause + advice
 }

@@ -116,7 +116,7 @@ func (p *Pool) checkMountpoints(ctx context.Context, l local, volumes []*record.
 func (p *Pool) checkSubscribed(nodes []string) error {
 	subscribers := p.Served.Subscribers()
 	if missing := slices.DeleteFunc(slices.Clone(nodes), func(n string) bool { return slices.Contains(subscribers, n) }); len(missing) > 0 {
-		return fault.New(fault.Precondition, "these nodes do not know the target: %s; add it to their directory.servers or directory.pools, and let their pods start", strings.Join(missing, ", "))
+		return fault.New(fault.Precondition, "these nodes do not know the target: %s; give them the current list of hosts, and let their pods start", strings.Join(missing, ", "))
 	}
 	return nil
 }

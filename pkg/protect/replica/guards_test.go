@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -194,9 +193,9 @@ func TestOnlyTheActiveCopyOverwritesAStandby(t *testing.T) {
 				return do()
 			})
 		},
-		"host certificate": func(a, _ *host) { a.certs = filepath.Join(a.certs, "..", certs.NodeDir); a.start() },
-		"lacks serverAuth": func(_, b *host) { b.certs = filepath.Join(b.certs, "..", certs.NodeDir); b.start() },
-		"UUID is damaged":  func(a, _ *host) { a.set("share", "tarn:uuid=damaged") },
+		"as joined":         func(a, _ *host) { a.certRole = certs.Node; a.start() },
+		"belongs to a node": func(_, b *host) { b.certRole = certs.Node; b.start() },
+		"UUID is damaged":   func(a, _ *host) { a.set("share", "tarn:uuid=damaged") },
 	} {
 		t.Run(reason, func(t *testing.T) {
 			a, b := newFakeHosts(t)

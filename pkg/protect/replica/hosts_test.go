@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -26,6 +25,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/protect/replica"
 	"github.com/tarn-csi/tarn/pkg/protect/replica/peer"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/fake/fakeca"
 	"github.com/tarn-csi/tarn/test/fake/fakestream"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 )
@@ -47,11 +47,15 @@ type storage interface {
 // host implements replica.ZFS, replica.Keys and replica.Served.
 type host struct {
 	storage
-	t             *testing.T
-	service       *replica.Service
-	pool          *replica.Pool
-	parent, certs string
-	address       netip.AddrPort
+	t       *testing.T
+	service *replica.Service
+	pool    *replica.Pool
+	parent  string
+	ca      *fakeca.CA
+	// certRole is the role in the certificate of the next start, if that is not a host's.
+	certRole string
+	tls      *certs.Source
+	address  netip.AddrPort
 	// other is the host's standby or sender. third can be nil.
 	other, third *host
 	// configure changes the settings of the next start. It can be nil.
@@ -95,13 +99,12 @@ type host struct {
 
 // newHosts returns a host with an empty pool, and a host without its parent. Each is the other's standby.
 func newHosts(t *testing.T, first, second storage, firstParent, secondParent string) (a, b *host) {
-	dir := t.TempDir()
-	rig.Must(t, certs.Create(dir, nil))
+	ca := fakeca.New(t)
 	a = &host{storage: first, parent: firstParent, address: netip.MustParseAddrPort("192.0.2.1:1")}
 	b = &host{storage: second, parent: secondParent, address: netip.MustParseAddrPort("192.0.2.3:1"), other: a}
 	a.other = b
 	for _, h := range []*host{a, b} {
-		h.t, h.certs, h.nodes = t, filepath.Join(dir, certs.HostDir), []string{"node-1"}
+		h.t, h.ca, h.nodes = t, ca, []string{"node-1"}
 		h.stop, h.onDrain, h.whileDrained = func() {}, func() {}, func() {}
 		h.start()
 		t.Cleanup(func() { h.stop() })
@@ -118,7 +121,7 @@ func newFakeHosts(t *testing.T) (a, b *host) {
 
 // addThird returns a host without its parent, which h and its other host can call.
 func (h *host) addThird() *host {
-	c := &host{storage: fakestream.New("far"), t: h.t, parent: "far/csi", certs: h.certs, address: netip.MustParseAddrPort("192.0.2.4:1"), other: h, third: h.other}
+	c := &host{storage: fakestream.New("far"), t: h.t, parent: "far/csi", ca: h.ca, address: netip.MustParseAddrPort("192.0.2.4:1"), other: h, third: h.other}
 	c.stop, c.onDrain, c.whileDrained = func() {}, func() {}, func() {}
 	h.third, h.other.third = c, c
 	for _, each := range []*host{h, h.other, c} {
@@ -150,8 +153,8 @@ func (h *host) fake() *fakestream.Pool { return h.storage.(*fakestream.Pool) }
 // start starts the daemon without any state in memory.
 func (h *host) start() {
 	h.stop()
-	files, err := certs.Open(h.certs, quiet.Logger())
-	h.must(err)
+	source := h.ca.Source(cmp.Or(h.certRole, certs.Host), "host", h.address.Addr().String())
+	h.tls = source
 	peers, addresses := map[string]*host{}, []netip.AddrPort{}
 	for _, to := range []*host{h.third, h.other} {
 		if to != nil {
@@ -173,7 +176,7 @@ func (h *host) start() {
 	cfg := replica.Config{
 		Driver: rig.Driver, ZFS: h, Keys: h, Devices: h, Hosts: addresses, BytesPerSecond: h.bytesPerSecond, Silence: h.silence, Log: log,
 		Connect: func(to netip.AddrPort) peer.Client {
-			return peer.Client{Address: to.String(), TLS: files.Client(to.String()), Dial: dial}
+			return peer.Client{Address: to.String(), TLS: source.Client(to.String()), Dial: dial}
 		},
 		Pools: []replica.PoolConfig{{Layout: record.Layout{Name: "tank", Parent: h.parent}, Served: h, Standby: h.other.address, Interval: time.Second}},
 	}
@@ -181,7 +184,7 @@ func (h *host) start() {
 		h.configure(&cfg)
 	}
 	service := replica.New(cfg)
-	server := &peer.Server{Hosts: []netip.Addr{netip.MustParseAddr("127.0.0.1")}, TLS: files.HostServer(), Log: quiet.Logger()}
+	server := &peer.Server{Hosts: []netip.Addr{netip.MustParseAddr("127.0.0.1")}, TLS: source.HostServer(), Log: quiet.Logger()}
 	service.Handle(server)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	h.must(err)
@@ -195,7 +198,7 @@ func (h *host) start() {
 	h.stop = sync.OnceFunc(func() {
 		h.listener.Store("")
 		cancel()
-		h.must(errors.Join(<-ended, files.Close()))
+		h.must(<-ended)
 	})
 	h.isOff.Store(false)
 }

@@ -94,7 +94,7 @@ func (p *Pool) findHost(name string) (netip.AddrPort, error) {
 			return host, nil
 		}
 	}
-	return netip.AddrPort{}, fault.New(fault.Invalid, "%q is not another host of replication.hosts: use one of %v", volume.Printable(name), p.cfg.Hosts)
+	return netip.AddrPort{}, fault.New(fault.Invalid, "%q is not another host of this pool: use one of %v", volume.Printable(name), p.cfg.Hosts)
 }
 
 func (m migration) step(text string) { m.report(Progress{Text: text}) }

@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
@@ -101,10 +100,9 @@ func TestStreamsKeepTheirSnapshotsFromExpiring(t *testing.T) {
 // omitField puts a relay before the daemon until its next start. The relay hides a field of the requests or the
 // answers, like an earlier version that lacks it.
 func (h *host) omitField(inRequests bool, name string) {
-	files, err := certs.Open(h.certs, quiet.Logger())
-	h.must(err)
-	daemon := peer.Client{Address: h.listener.Load().(string), TLS: files.Client(h.address.String()), Dial: new(net.Dialer).DialContext}
-	relay := &peer.Server{Hosts: []netip.Addr{netip.MustParseAddr("127.0.0.1")}, TLS: files.HostServer(), Log: quiet.Logger()}
+	source := h.tls
+	daemon := peer.Client{Address: h.listener.Load().(string), TLS: source.Client(h.address.String()), Dial: new(net.Dialer).DialContext}
+	relay := &peer.Server{Hosts: []netip.Addr{netip.MustParseAddr("127.0.0.1")}, TLS: source.HostServer(), Log: quiet.Logger()}
 	for _, m := range []peer.Method[json.RawMessage, json.RawMessage]{"v1/state", "v1/join", "v1/inspect", "v1/describe", "v1/prepare", "v1/stream", "v1/commit"} {
 		m.Handle(relay, func(ctx context.Context, c peer.Call[json.RawMessage]) (json.RawMessage, error) {
 			if inRequests {
@@ -119,7 +117,7 @@ func (h *host) omitField(inRequests bool, name string) {
 	h.listener.Store(l.Addr().String())
 	ended := make(chan error)
 	go func() { ended <- relay.Serve(h.t.Context(), l) }()
-	h.t.Cleanup(func() { h.must(errors.Join(<-ended, files.Close())) })
+	h.t.Cleanup(func() { h.must(<-ended) })
 }
 
 func TestAHostBeforeVersion060IsRefused(t *testing.T) {
@@ -134,11 +132,10 @@ func TestAHostBeforeVersion060IsRefused(t *testing.T) {
 
 func TestVersion060GetsItsFlags(t *testing.T) {
 	a, _ := newFakeHosts(t)
-	files, err := certs.Open(a.certs, quiet.Logger())
-	a.must(err)
-	daemon := peer.Client{Address: a.listener.Load().(string), TLS: files.Client(a.address.String()), Dial: new(net.Dialer).DialContext}
+	source := a.tls
+	daemon := peer.Client{Address: a.listener.Load().(string), TLS: source.Client(a.address.String()), Dial: new(net.Dialer).DialContext}
 	state, err := peer.Method[map[string]string, map[string]any]("v1/state").Call(t.Context(), daemon, map[string]string{"pool": "tank"}, nil)
-	a.must(errors.Join(err, files.Close()))
+	a.must(err)
 	for _, flag := range []string{"listsRounds", "keepsScheduled", "comparesPasswords"} {
 		if state[flag] != true {
 			t.Errorf("%s is %v", flag, state[flag])

@@ -131,7 +131,7 @@ func (p *Pool) syncWith(ctx context.Context, resend string) error {
 	}
 	host := p.standbyOf(l.role)
 	if !host.IsValid() {
-		return fault.New(fault.Precondition, "this host sends pool %s to no standby: set replication.standby.host to another host", p.Name)
+		return fault.New(fault.Precondition, "this host sends pool %s to no standby: set standbyEvery on another host", p.Name)
 	}
 	unlock, err := p.lockSending(ctx)
 	if err != nil {

@@ -83,7 +83,7 @@ func (p *Pool) show(l local) {
 	p.hasRounds.Store(l.isActive() && l.role.ID != "" && !l.role.IsAlone)
 	p.showShed(l)
 	if hadCopy := l.role.Term > 0 || !l.role.Synced.IsZero(); l.isActive() && !standby.IsValid() && (hadCopy || p.IsStandbyHost) && !l.role.IsAlone {
-		p.setConcerns(ofRole, fmt.Sprintf("pool %s has no standby: set replication.standby.host to another host, or confirm this with `tarn pool forget %[1]s`", p.Name))
+		p.setConcerns(ofRole, fmt.Sprintf("pool %s has no standby: set standbyEvery on another host, or confirm this with `tarn pool forget %[1]s`", p.Name))
 	} else {
 		p.setConcerns(ofRole)
 	}

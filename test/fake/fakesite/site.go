@@ -3,8 +3,12 @@
 package fakesite
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -13,30 +17,34 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/csi"
 	"github.com/tarn-csi/tarn/pkg/directory"
 	"github.com/tarn-csi/tarn/pkg/directory/server"
 	"github.com/tarn-csi/tarn/pkg/fleet/link"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines"
+	"github.com/tarn-csi/tarn/pkg/fleet/machines/member"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/fake/fakeca"
 )
 
 // Site is a set of hosts.
 type Site struct {
-	// Config is the configuration of their router.
+	// Config is the configuration of their router. Joined turns its Routing into the list of hosts.
 	Config config.Config
-	// CertDir holds the files of `tarn cert`.
-	CertDir string
+	CA     *fakeca.CA
 
 	t testing.TB
+	// routerPorts maps the directory of each host to its port for routers.
+	routerPorts map[string]uint16
 }
 
 // New returns a site without hosts.
 func New(t testing.TB) *Site {
-	s := &Site{Config: config.Default(), CertDir: t.TempDir(), t: t}
-	s.must(certs.Create(s.CertDir, nil))
-	s.Config.Mode, s.Config.Directory.CertDir = config.Router, filepath.Join(s.CertDir, certs.RouterDir)
+	s := &Site{Config: config.Default(), CA: fakeca.New(t), t: t, routerPorts: map[string]uint16{}}
+	s.Config.Mode, s.Config.HostName, s.Config.StateDir = config.Router, "router", t.TempDir()
 	return s
 }
 
@@ -47,12 +55,47 @@ func (s *Site) must(err error) {
 	}
 }
 
-// Certificate opens the certificate of a role, such as certs.RouterDir.
-func (s *Site) Certificate(role string) *certs.Source {
-	files, err := certs.Open(filepath.Join(s.CertDir, role), quiet.Logger())
+// Certificate returns a new certificate of a role, such as certs.Router.
+func (s *Site) Certificate(role string) *certs.Source { return s.CA.Source(role, role) }
+
+// Joined returns Config with its list of hosts, and stores the router's certificate in the given state directory.
+func (s *Site) Joined(stateDir string) config.Config {
+	c := s.Config
+	c.StateDir, c.Hosts = stateDir, s.hosts()
+	s.Enroll(c, c.HostName)
+	return c
+}
+
+// Enroll stores a new certificate in the state directory of a machine.
+func (s *Site) Enroll(c config.Config, name string) {
+	id, err := member.Open(c, &certs.Source{})
 	s.must(err)
-	s.t.Cleanup(func() { s.must(files.Close()) })
-	return files
+	key, leaf := s.CA.Machine(c.Role(), name)
+	s.must(id.Install(key, machines.Grant{CA: s.CA.Certificate().Raw, Certificate: leaf}))
+}
+
+// RouterSettings returns the configuration file of a router that has joined by token. Its runDir is Config.StateDir.
+func (s *Site) RouterSettings() string {
+	c := s.Joined(s.Config.StateDir)
+	shared := filepath.Join(c.StateDir, "shared.yaml")
+	text, err := c.SharedTextFor(c.Mode, c.HostName)
+	s.must(cmp.Or(err, atomicfile.Replace(shared, []byte(text), 0o600)))
+	return fmt.Sprintf("mode: router\nstateDir: %q\nrunDir: %[1]q\nsharedSettings: %q\n", c.StateDir, shared)
+}
+
+func (s *Site) hosts() (list config.Hosts) {
+	for _, p := range s.Config.Routing.Pools {
+		for _, server := range p.Hosts {
+			i := slices.IndexFunc(list, func(h config.Host) bool { return h.Directory() == server })
+			if at := netip.MustParseAddrPort(server); i < 0 {
+				i, list = len(list), append(list, config.Host{
+					Name: fmt.Sprint("host-", len(list)), Address: at.Addr().String(), DirectoryPort: at.Port(), RouterPort: cmp.Or(s.routerPorts[server], at.Port()),
+				})
+			}
+			list[i].Pools = append(list[i].Pools, config.HostPool{Name: p.Name, Labels: maps.Clone(p.Labels), Zone: p.Zone, Cordoned: p.Cordoned})
+		}
+	}
+	return list
 }
 
 // Pool returns the router's settings of a pool, which it adds if necessary.
@@ -76,6 +119,7 @@ type Host struct {
 	// Address is that of the directory, and CallAddress that of Calls.
 	Address, CallAddress string
 	Calls                *link.Server
+	TLS                  *certs.Source
 	// Reports are published by Start and Announce.
 	Reports []directory.Report
 	// Stop is set by Start. It is idempotent.
@@ -89,14 +133,15 @@ type Host struct {
 // NewHost adds a host to the given pools of the router. Register its services on Calls, and then call Start.
 func (s *Site) NewHost(name string, pools ...string) *Host {
 	log := quiet.Logger()
-	h := &Host{site: s, directory: server.New(log), forNodes: s.listen(), forRouters: s.listen()}
+	h := &Host{TLS: s.Certificate(certs.Host), site: s, directory: server.New(log), forNodes: s.listen(), forRouters: s.listen()}
 	h.Address, h.CallAddress = h.forNodes.Addr().String(), h.forRouters.Addr().String()
-	h.Calls = link.NewServer(s.Certificate(certs.HostDir).RouterServer(), log, grpc.ChainUnaryInterceptor(csi.Interceptor(log, s.Config.OperationTimeout)))
+	s.routerPorts[h.Address] = netip.MustParseAddrPort(h.CallAddress).Port()
+	h.Calls = link.NewServer(h.TLS.RouterServer(), log, grpc.ChainUnaryInterceptor(csi.Interceptor(log, s.Config.OperationTimeout)))
 	for _, pool := range pools {
 		for _, protocol := range []string{volume.NFS, volume.ISCSI} {
 			h.Reports = append(h.Reports, directory.Report{
 				Key: directory.Key{Pool: pool, Protocol: protocol}, Host: name, Addresses: []string{h.Address},
-				Identity: s.Config.Identity(config.Pool{}, nil), RouterPort: h.forRouters.Addr().(*net.TCPAddr).AddrPort().Port(),
+				Identity: s.Config.Identity(config.Pool{}, nil), RouterPort: s.routerPorts[h.Address],
 			})
 		}
 		routed := s.Pool(pool)
@@ -108,7 +153,7 @@ func (s *Site) NewHost(name string, pools ...string) *Host {
 // Start announces a state, and serves until Stop or the end of the test.
 func (h *Host) Start(state directory.State) {
 	h.Announce(state)
-	t, tls := h.site.t, h.site.Certificate(certs.HostDir).Server()
+	t, tls := h.site.t, h.TLS.Server()
 	ctx, cancel := context.WithCancel(context.Background())
 	var serving sync.WaitGroup
 	report := func(err error) {

@@ -48,6 +48,9 @@ type Daemon struct {
 	// Env holds additional environment variables.
 	Env []string
 
+	// isFirstHost is true if Configure has added a list of hosts.
+	isFirstHost bool
+
 	cmd  *exec.Cmd
 	end  chan error
 	log  syncBuffer
@@ -133,6 +136,9 @@ func (d *Daemon) waitReady(ctx context.Context, logged int) error {
 	go func() { ready <- waitReady(ctx, d.conn, func() string { return d.Log()[logged:] }) }()
 	select {
 	case err := <-ready:
+		if err == nil && d.isFirstHost {
+			return d.awaitCertificate(ctx)
+		}
 		return err
 	case end := <-d.end:
 		d.cmd = nil

@@ -3,7 +3,6 @@ package realdaemon
 import (
 	"cmp"
 	"os"
-	"path/filepath"
 )
 
 // AllProtocols is the value of --protocols that includes NVMe.
@@ -26,10 +25,8 @@ func SettingsFor(protocol string) string {
 
 // Enable gives the daemon a configuration file, if the protocol needs one.
 func (d *Daemon) Enable(protocol string) error {
-	settings, file := SettingsFor(protocol), filepath.Join(d.Dir, protocol+".yaml")
-	if settings == "" {
-		return nil
+	if settings := SettingsFor(protocol); settings != "" {
+		return d.Configure(settings)
 	}
-	d.Args = append(d.Args, "--config", file)
-	return cmp.Or(os.MkdirAll(d.Dir, 0o755), os.WriteFile(file, []byte(settings), 0o600))
+	return nil
 }

@@ -347,17 +347,12 @@ func fit(host, node config.Config) bool {
 		slices.Equal(node.PortalHints, host.Pools[0].Addresses) && (len(node.Topology) > 0) == (len(host.Topology) > 0)
 }
 
-// The node configurations of the appliance overlay and of the samples match the appliance
-// sample.
 func TestTheApplianceIsOfOneInstance(t *testing.T) {
 	sample := func(name string) config.Config {
 		return parse(t, []string{"--config=" + filepath.Join(render.Root(), "deploy/samples", name)})
 	}
-	host := sample("appliance.yaml")
-	for _, node := range []config.Config{sample("node.yaml"), load(t, pods(t, "appliance")[0])} {
-		if !fit(host, node) {
-			t.Errorf("the node is %+v, the storage host is %+v", node, host)
-		}
+	if host, node := sample("appliance.yaml"), sample("node.yaml"); !fit(host, node) {
+		t.Errorf("the node is %+v, the storage host is %+v", node, host)
 	}
 }
 

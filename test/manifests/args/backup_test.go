@@ -16,7 +16,7 @@ import (
 const offsite = "backup: {resticImage: 'restic/restic:0.18.1', targets: {name: Off_Site, repository: 's3:example.com/a', secret: restic-keys, bandwidthBytes: 50Mi, installation: Production}}\n"
 
 func TestOnlyTheControllerGetsResticAndItsSecret(t *testing.T) {
-	for _, layout := range []string{"", "nameSuffix: -b", "directory: {servers: [192.0.2.10, 192.0.2.11]}", "router: {enabled: true, pools: {name: tank, hosts: 192.0.2.10}}"} {
+	for _, layout := range []string{"", "nameSuffix: -b", oneHost} {
 		objects, err := chart(t, offsite+"commonParameters: {backup: off_site}\nglobal: {imageRegistry: example.com}\n"+layout)
 		if err != nil {
 			t.Fatal(err)
@@ -75,7 +75,7 @@ func TestChartRendersNoBackupWithoutATarget(t *testing.T) {
 
 func TestChartRefusesBackupsThatWouldNotRun(t *testing.T) {
 	for text, want := range map[string]string{
-		offsite + "controller: {enabled: false}":                                "/etc/tarn/tarn.yaml",
+		offsite + outside: "/etc/tarn/tarn.yaml",
 		offsite + "controllerConfig: {backup: {targets: []}}":                   "remove one",
 		offsite + "controllerConfig: {backup: {restic: /a}}":                    "remove one",
 		offsite + "commonParameters: {backup: other}":                           "add it to backup.targets",

@@ -21,14 +21,15 @@ func TestComponentsReachEveryController(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			accounts := []string{"tarn-controller"} // used by an external storage host
-			if overlay != "appliance" {
-				accounts = nil
-			}
+			var accounts []string
 			publishing, promised := true, false
 			for _, p := range pods(t, overlay, component) {
 				if p.kind == "StatefulSet" {
-					accounts = append(accounts, p.spec["serviceAccountName"].(string))
+					account := p.spec["serviceAccountName"].(string)
+					accounts = append(accounts, account)
+					if overlay != "csi-0.2" {
+						accounts = append(accounts, strings.Replace(account, "controller", "sidecars", 1))
+					}
 					provisioner := named(t, items(p.spec, "containers"), "csi-provisioner")
 					publishing = publishing && slices.Contains(arguments(t, provisioner), "--enable-capacity")
 				}
@@ -36,7 +37,7 @@ func TestComponentsReachEveryController(t *testing.T) {
 			for _, o := range objects {
 				switch o.Text("kind") {
 				case "RoleBinding":
-					if name := o.Text("metadata", "name"); strings.HasPrefix(name, "tarn-keys") || strings.HasPrefix(name, "tarn-claims") {
+					if name := o.Text("metadata", "name"); strings.HasPrefix(name, "tarn-keys") || strings.HasPrefix(name, "tarn-claims") || strings.HasPrefix(name, "tarn-sidecar-token") {
 						continue // each driver has its own
 					}
 					for _, account := range accounts {
@@ -48,7 +49,7 @@ func TestComponentsReachEveryController(t *testing.T) {
 					promised = promised || o["spec"].(map[string]any)["storageCapacity"] == true
 				}
 			}
-			if promised != (component == "storage-capacity") || promised && (!publishing || overlay == "appliance") {
+			if promised != (component == "storage-capacity") || promised && !publishing {
 				t.Errorf("%s with %s: capacities are promised: %t, published: %t", overlay, component, promised, publishing)
 			}
 		}

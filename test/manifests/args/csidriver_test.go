@@ -10,10 +10,10 @@ import (
 	"github.com/tarn-csi/tarn/test/manifests/render"
 )
 
-// Each CSIDriver matches the configuration of its controller or, for an appliance, of its
-// nodes. A controller may read only its own CSIDriver.
+// Each CSIDriver matches the configuration of its controller and its nodes.
+// A controller may read only its own CSIDriver.
 func TestTheCSIDriverFitsTheConfiguration(t *testing.T) {
-	for _, with := range [][]string{{"combined"}, {"combined", "ephemeral"}, {"combined", "storage-capacity"}, {"combined-1.29"}, {"split"}, {"appliance"}} {
+	for _, with := range [][]string{{"combined"}, {"combined", "ephemeral"}, {"combined", "storage-capacity"}, {"combined-1.29"}, {"split"}} {
 		objects, err := render.Kustomize(with[0], with[1:]...)
 		if err != nil {
 			t.Fatal(err)

@@ -22,7 +22,7 @@ func listed(hosts ...string) string { return "pools: []\nhosts: [" + strings.Joi
 
 func TestEachPodDerivesItsSettingsFromHosts(t *testing.T) {
 	objects := validChart(t, listed(innerHost, outerHost)+"nameSuffix: -b\nprotocols: nfs\nnodeNetworks: 192.0.2.0/24\n"+
-		"ports: {directory: 2000, router: 2001}\ncontrollerConfig: {replication: {port: 2002, hosts: 10.0.0.1}}")
+		"ports: {directory: 2000, router: 2001}\ncontrollerConfig: {replication: {port: 2002}}")
 	host, router, node := load(t, podOfKind(t, objects, "StatefulSet")), load(t, podOfKind(t, objects, "Deployment")), load(t, podOfKind(t, objects, "DaemonSet"))
 	for want, got := range map[string][]any{
 		"[{tank tank/csi [192.0.2.10] 3260 derived 0 false}]": {host.Pools},
@@ -64,18 +64,6 @@ func TestPodsAcceptTheExampleOfHosts(t *testing.T) {
 	for _, p := range podsOf(t, validChart(t, strings.ReplaceAll(string(text), "storage-1", "worker-1"))) {
 		if c := load(t, p); len(c.Hosts) != 4 {
 			t.Errorf("the %s has %+v", p.kind, c.Hosts)
-		}
-	}
-}
-
-func TestHostsNeedNoSharedCertificates(t *testing.T) {
-	for _, shared := range []bool{true, false} {
-		for _, p := range podsOf(t, validChart(t, listed(innerHost)+fmt.Sprint("sharedCertificates: ", shared))) {
-			volumes := fmt.Sprint(p.spec["volumes"])
-			mounted, optional := strings.Contains(volumes, "tarn-directory-"), strings.Contains(volumes, "optional:true secretName:tarn-directory-")
-			if mounted != shared || optional != shared || load(t, p).SharedCertificates != shared {
-				t.Errorf("sharedCertificates is %t, and the %s has %s", shared, p.kind, volumes)
-			}
 		}
 	}
 }
@@ -147,15 +135,10 @@ func TestEachInstallationIsSafeUnlessItOptsOut(t *testing.T) {
 }
 
 func TestChartRefusesWhatWouldStopAPod(t *testing.T) {
-	const movable = "directory: {servers: 192.0.2.10}\n"
 	for _, c := range []struct{ values, want string }{
-		{outside, "set hosts or portalHints"},
-		{outside + "node: {extraEnv: {name: TARN_NODE_ADDRESS, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}}", ""},
-		{outside + movable + "controllerConfig: {replication: {bandwidthBytes: 50}}", ""},
-		{"controllerConfig: {replication: {hosts: 192.0.2.11}}", "set directory.servers"},
-		{movable + "controllerConfig: {replication: {standby: {host: 192.0.2.11, pools: Tank}}}", ""},
+		{outside + "controllerConfig: {replication: {bandwidthBytes: 50}}", ""},
 		{"nodeConfig: {zoneFromLabel: true, topology: {a.b/rack: a}}", "only the prefix"},
-		{routed(tankPool) + "routerConfig:\n  " + onePool, "no pools of its own"},
+		{oneHost + "routerConfig:\n  " + onePool, "no pools of its own"},
 		{"ports: {node: 19809}", "ports.node and ports.registrar"},
 		{"ports: {router: 9806}", ""},
 		{listed(innerHost) + "ports: {router: 9806}", "ports.directory and ports.router"},

@@ -36,7 +36,7 @@ func TestControllerFindsTheKMSProvider(t *testing.T) {
 }
 
 func TestChartRefusesAMisplacedKMSProvider(t *testing.T) {
-	for _, text := range []string{"controller: {enabled: false}", "kms: {name: Local, endpoint: /a}"} {
+	for _, text := range []string{outside, "kms: {name: Local, endpoint: /a}"} {
 		if _, err := chart(t, "kmsProvider: {enabled: true}\n"+text); err == nil || !strings.Contains(err.Error(), "kmsProvider") {
 			t.Errorf("%s: %v", text, err)
 		}

@@ -9,7 +9,7 @@ import (
 const poolWithoutAddress = "pools: [{name: tank, parent: tank/csi}]\n"
 
 func TestALocalOnlyHostNeedsNoAddress(t *testing.T) {
-	for values, want := range map[string]int{"": 2, "defaults: '0.4'": 2, "controller: {enabled: false}": 1} {
+	for values, want := range map[string]int{"": 2, "defaults: '0.4'": 2} {
 		objects, err := chart(t, poolWithoutAddress+"localOnly: 'Yes'\n"+values)
 		if err != nil {
 			t.Fatalf("%s: %v", values, err)

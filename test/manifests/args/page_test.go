@@ -20,9 +20,9 @@ import (
 
 // variant is one way to install Tarn.
 type variant struct {
-	name                string
-	objects             []render.Object
-	hasRouter, hasHosts bool
+	name      string
+	objects   []render.Object
+	hasRouter bool
 }
 
 func variants(t *testing.T) (list []variant) {
@@ -31,7 +31,7 @@ func variants(t *testing.T) (list []variant) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		hasRouter := slices.ContainsFunc(objects, func(o render.Object) bool { return o.Text("kind") == "Deployment" })
-		list = append(list, variant{name, objects, hasRouter, hasRouter && len(load(t, podOfKind(t, objects, "Deployment")).Hosts) > 0})
+		list = append(list, variant{name, objects, hasRouter})
 	}
 	for _, overlay := range render.Overlays {
 		add(overlay, objectsOf(t, overlay), nil)
@@ -39,20 +39,13 @@ func variants(t *testing.T) (list []variant) {
 			add(overlay+" with "+component, objectsOf(t, overlay, component), nil)
 		}
 	}
-	for _, overlay := range []string{"combined", "combined-1.29", "encrypted", "appliance"} {
-		add(overlay+" with a router", objectsOf(t, overlay, "storage-capacity", "chap-secrets", "router"), nil)
-	}
 	add("install", objectsOf(t, oneFile), nil)
 
 	const features = "metrics: {enabled: true}\nchap: {secretsNamespace: tarn-chap}\nprotocols: [nfs, iscsi, nvme]\n"
 	const capacity = "csiDriver: {storageCapacity: true}\n"
 	const ofPod = capacity + "kmsProvider: {enabled: true}\nbackup: {resticImage: 'restic/restic:1', targets: [{name: far, repository: /backups, secret: secret}]}\n"
-	const outsider = "{name: nas, address: 192.0.2.11, pools: {name: far}}"
 	for layout, more := range map[string]string{
-		"": ofPod, "directory: {servers: 192.0.2.10}\ncontrollerConfig: {replication: {hosts: 192.0.2.11}}\n": ofPod,
-		routed(tankPool): ofPod, listed(innerHost, outsider): ofPod, listed(innerHost) + "router: {hostNetwork: true}\n": ofPod,
-		listed(innerHost): capacity,
-		listed(outsider):  capacity, outside + "portalHints: 192.0.2.10\n": "", outside + routed(tankPool): capacity,
+		"": ofPod, twoHosts: ofPod, oneHost + "router: {hostNetwork: true}\n": ofPod, oneHost: capacity, outside: capacity,
 	} {
 		for text, kubernetes := range map[string]string{layout: render.Newest, layout + features + more: "v1.29.0"} {
 			values, err := render.ParseValues(withPool(text) + "nodeNetworks: [0.0.0.0/0, '::/0']\n")
@@ -170,8 +163,8 @@ func (v variant) descriptions(account string) (list []string) {
 	for text, applies := range map[string]bool{
 		"Sidecars": isRouter || account == "sidecars" || isController && !v.hasRouter, "Separate sidecars": account == "sidecars",
 		"Sidecars of `csi-0.2`": isController && strings.HasPrefix(v.name, "csi-0.2"),
-		"Controller":            isController, "Controller without `hosts`": isController && !v.hasHosts, "Controller without a router": isController && !v.hasRouter,
-		"Router": isRouter, "Router with `hosts`": isRouter && v.hasHosts,
+		"Controller":            isController, "Controller without a router": isController && !v.hasRouter,
+		"Router": isRouter,
 	} {
 		if applies {
 			list = append(list, text)

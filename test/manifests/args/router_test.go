@@ -14,15 +14,12 @@ import (
 )
 
 const (
-	tankPool = "{name: tank, hosts: 192.0.2.10}"
-	twoHosts = tankPool + ", {name: far, hosts: 192.0.2.11}"
-	outside  = "pools: []\ncontroller: {enabled: false}\n"
+	farHost = "{name: nas, address: 192.0.2.11, pools: {name: far}}"
+	// outside has no storage host in the cluster.
+	outside = "pools: []\nhosts: {name: nas, address: 192.0.2.10, pools: {name: tank}}\n"
 )
 
-// routed returns values that enable the router with these pools and settings.
-func routed(pools string, more ...string) string {
-	return "router: {enabled: true, pools: [" + pools + "], " + strings.Join(more, ", ") + "}\n"
-}
+var oneHost, twoHosts = listed(innerHost), listed(innerHost, farHost)
 
 func validChart(t *testing.T, values string) []render.Object {
 	t.Helper()
@@ -44,10 +41,10 @@ func podOfKind(t *testing.T, objects []render.Object, kind string) pod {
 }
 
 func TestRouterTakesOverFromTheController(t *testing.T) {
-	objects := validChart(t, routed(twoHosts)+"nameSuffix: -b\nretiredPools: old\nephemeral: {pool: tank}\nmetrics: {enabled: true}\nrouterConfig: {logLevel: debug}")
+	objects := validChart(t, twoHosts+"nameSuffix: -b\nretiredPools: old\nephemeral: {pool: tank}\nmetrics: {enabled: true}\nrouterConfig: {logLevel: debug}")
 	hostPod := podOfKind(t, objects, "StatefulSet")
 	host, router := load(t, hostPod), load(t, podOfKind(t, objects, "Deployment"))
-	if !host.AcceptsRouters() || host.Events || host.KeyService.Port != 0 || len(items(hostPod.spec, "containers")) != 1 {
+	if !host.HasMovablePools() || host.Events || host.KeyService.Port != 0 || len(items(hostPod.spec, "containers")) != 1 {
 		t.Errorf("the storage host has %+v in %v", host, hostPod.spec)
 	}
 	shared := func(c config.Config) []any {
@@ -56,14 +53,14 @@ func TestRouterTakesOverFromTheController(t *testing.T) {
 	if diff := cmp.Diff(shared(host), shared(router)); diff != "" {
 		t.Errorf("the host (-) and the router (+) differ:\n%s", diff)
 	}
-	keys := config.KeyService{Port: 19806, ConfigMap: "tarn-key-service-b", NodeAccount: "tarn-node-b", HostAccount: "tarn-controller", Addresses: []string{serviceAddress}}
+	keys := config.KeyService{Port: 19806, ConfigMap: "tarn-key-service-b", NodeAccount: "tarn-node-b", HostAccount: "tarn-controller-b", Addresses: []string{serviceAddress}}
 	if router.Mode != config.Router || !router.Events || router.LogLevel != "debug" || len(router.Routing.Pools) != 2 || !cmp.Equal(router.KeyService, keys) {
 		t.Errorf("the router has %+v", router)
 	}
 }
 
 func TestRouterCanUseTheHostNetwork(t *testing.T) {
-	p := podOfKind(t, validChart(t, routed(tankPool, "hostNetwork: true, keyServiceAddresses: [192.0.2.21, 192.0.2.22]")), "Deployment")
+	p := podOfKind(t, validChart(t, oneHost+"router: {hostNetwork: true, keyServiceAddresses: [192.0.2.21, 192.0.2.22]}"), "Deployment")
 	containers := items(p.spec, "containers")
 	probed := render.Object(named(t, containers, "tarn")).Text("readinessProbe", "httpGet", "host")
 	if probed != "127.0.0.1" || flag(t, named(t, containers, "liveness-probe"), "http-endpoint") != probed+":19803" ||
@@ -72,42 +69,12 @@ func TestRouterCanUseTheHostNetwork(t *testing.T) {
 	}
 }
 
-func TestEnablingTheRouterChangesNoNodeOrClass(t *testing.T) {
-	kept := func(values string) []render.Object {
-		return slices.DeleteFunc(validChart(t, values), func(o render.Object) bool {
-			return o.Text("metadata", "name") != "tarn-node" && !strings.Contains(o.Text("apiVersion"), "storage.k8s.io")
-		})
+func TestTheListChangesNoClass(t *testing.T) {
+	classes := func(values string) []render.Object {
+		return slices.DeleteFunc(validChart(t, values), func(o render.Object) bool { return !strings.Contains(o.Text("apiVersion"), "storage.k8s.io") })
 	}
-	// The router reaches the host on a management network, which must not become part of the nodes' IDs.
-	for _, values := range []string{"", outside + "portalHints: 192.0.2.10\n", "directory: {servers: 10.0.0.1}\n"} {
-		if diff := cmp.Diff(kept(values), kept(values+routed("{name: tank, hosts: 10.0.0.1}"))); diff != "" {
-			t.Errorf("%s:\n%s", values, diff)
-		}
-	}
-}
-
-func TestNodeSettingsFollowFromTheRouterPools(t *testing.T) {
-	const pair = "{name: tank, hosts: [192.0.2.10, 192.0.2.11]}"
-	for _, c := range []struct {
-		values, hints, pools string
-		zone                 bool
-	}{
-		{values: routed("{name: far, hosts: '[2001:db8::1]:1'}, {name: nas, hosts: nas}, " + tankPool), hints: "192.0.2.10 2001:db8::1"},
-		{values: routed(twoHosts+", {name: b, hosts: 10.0.0.1}") + "nodeNetworks: 192.0.2.0/24", hints: "192.0.2.10 192.0.2.11"},
-		{values: routed(twoHosts) + "portalHints: 192.0.2.9", hints: "192.0.2.9"},
-		{values: routed("{name: tank, hosts: nas, zone: a}"), hints: "192.0.2.10", zone: true},
-		{values: outside + routed(pair) + "ports: {directory: 2000}", hints: "192.0.2.10 192.0.2.11", pools: "tank:[192.0.2.10:2000 192.0.2.11:2000]"},
-		{values: outside + routed(pair) + "directory: {servers: [192.0.2.11, 192.0.2.10]}", hints: "192.0.2.11 192.0.2.10", pools: "tank:[192.0.2.10:9806 192.0.2.11:9806]"},
-	} {
-		p := podOfKind(t, validChart(t, c.values), "DaemonSet")
-		node := load(t, p)
-		if strings.Join(node.PortalHints, " ") != c.hints || fmt.Sprint(node.Directory.Pools) != "map["+c.pools+"]" || len(node.Directory.Servers) > 0 || node.ZoneFromLabel != c.zone {
-			t.Errorf("%s: the node has %+v", c.values, node)
-		}
-		volumes := strings.Replace(fmt.Sprint(p.spec["volumes"]), "tarn-directory-node", "OWN", 1)
-		if strings.Contains(volumes, "OWN") != (c.pools != "") || strings.Contains(volumes, "tarn-directory-") {
-			t.Errorf("%s: the node mounts %s", c.values, volumes)
-		}
+	if diff := cmp.Diff(classes(""), classes(twoHosts)); diff != "" {
+		t.Error(diff)
 	}
 }
 
@@ -137,22 +104,17 @@ func rights(objects []render.Object, account string) (list []string) {
 
 func TestSidecarPermissionsMoveToTheRouter(t *testing.T) {
 	const options = "csiDriver: {storageCapacity: true}\nchap: {secretsNamespace: a}"
-	isOnlyInChart := func(right string) bool { return right == "create serviceaccounts/token" }
-	want := slices.DeleteFunc(rights(validChart(t, options), "tarn-controller"), func(r string) bool { return r == "create secrets" || isOnlyInChart(r) })
-	want = append(want, "get replicasets", "get leases", "update leases")
+	want := append(rights(validChart(t, options), "tarn-controller"), "get replicasets", "get leases", "update leases", "patch secrets")
 	slices.Sort(want)
-	const reader = "get csidrivers, get persistentvolumes, list persistentvolumes, list volumesnapshotcontents"
-	const keyOwner = "create secrets, get csidrivers, get persistentvolumes, get secrets, list persistentvolumes, list volumesnapshotcontents"
+	const keyOwner = "get csidrivers, get persistentvolumes, get secrets, list persistentvolumes, list volumesnapshotcontents"
 	for name, c := range map[string]struct {
 		objects []render.Object
 		host    string
 	}{
-		"chart":         {validChart(t, routed(twoHosts)+options), keyOwner},
-		"chart outside": {validChart(t, outside+routed(twoHosts)+options), ""},
-		"encrypted":     {objectsOf(t, "encrypted", "chap-secrets", "storage-capacity", "two-hosts", "router"), keyOwner},
-		"appliance":     {objectsOf(t, "appliance", "router"), reader},
+		"chart":         {validChart(t, twoHosts+options), keyOwner},
+		"chart outside": {validChart(t, outside+options), ""},
 	} {
-		if diff := cmp.Diff(want, slices.DeleteFunc(rights(c.objects, "tarn-router"), isOnlyInChart)); diff != "" {
+		if diff := cmp.Diff(want, rights(c.objects, "tarn-router")); diff != "" {
 			t.Errorf("%s: the router's permissions differ:\n%s", name, diff)
 		}
 		if got := strings.Join(rights(c.objects, "tarn-controller"), ", "); got != c.host {
@@ -169,11 +131,9 @@ func TestEveryLayoutMayRebind(t *testing.T) {
 		objects []render.Object
 		account string
 	}{
-		"chart":         {validChart(t, "events: false"), "tarn-controller"},
-		"chart outside": {validChart(t, outside+"portalHints: 192.0.2.10"), "tarn-controller"},
-		"chart router":  {validChart(t, routed(twoHosts)), "tarn-router"},
-		"combined":      {objectsOf(t, "combined"), "tarn-controller"},
-		"appliance":     {objectsOf(t, "appliance"), "tarn-controller"},
+		"chart":        {validChart(t, "events: false"), "tarn-controller"},
+		"chart router": {validChart(t, twoHosts), "tarn-router"},
+		"combined":     {objectsOf(t, "combined"), "tarn-controller"},
 	} {
 		for _, right := range []string{"get namespaces", "get persistentvolumeclaims", "list persistentvolumes", "create events"} {
 			if !slices.Contains(rights(c.objects, c.account), right) {
@@ -189,27 +149,17 @@ func TestEveryLayoutMayRebind(t *testing.T) {
 	}
 }
 
-func TestNFSNeedsTheKeyServiceOnlyForZones(t *testing.T) {
-	for values, want := range map[string]bool{"": false, "nodeConfig: {zoneFromLabel: true}": true} {
-		objects := validChart(t, routed(tankPool)+"protocols: nfs\n"+values)
-		serves := load(t, podOfKind(t, objects, "Deployment")).KeyService.Port != 0
-		if reviews := slices.Contains(rights(objects, "tarn-router"), "create tokenreviews"); serves != want || reviews != want {
-			t.Errorf("%q: serves keys: %t, reviews tokens: %t", values, serves, reviews)
-		}
-	}
-}
-
 func TestChartAndRouterReadSelectorsAlike(t *testing.T) {
 	selectors := forms{`*| * |media=ssd,rack!=b|a == b , ! c,|example.com/a`, `|,|a,,b|a=|=b|!a=b|a b|*,a|a=b=c|a in (b)|` + strings.Repeat("a", 64)}
 	selectors.each(t, "%s", func(t *testing.T, text string, valid bool) {
 		_, programErr := label.Parse(text)
-		_, chartErr := chart(t, routed(tankPool)+storageClass(fmt.Sprintf("poolSelector: %q", text)))
+		_, chartErr := chart(t, oneHost+storageClass(fmt.Sprintf("poolSelector: %q", text)))
 		wantVerdict(t, "poolSelector", valid, programErr, chartErr)
 	})
 }
 
 func TestClassCanUseThePoolAndKMSOfAnotherHost(t *testing.T) {
-	objects := validChart(t, routed(twoHosts)+"commonParameters: {poolSelector: '*'}\n"+storageClass("pool: far, encryption: on, kms: other"))
+	objects := validChart(t, twoHosts+"commonParameters: {poolSelector: '*'}\n"+storageClass("pool: far, encryption: on, kms: other"))
 	if got := fmt.Sprint(firstOfKind(t, objects, "StorageClass")["parameters"]); got != "map[encryption:on kms:other pool:far]" {
 		t.Errorf("the class has %s", got)
 	}
@@ -217,18 +167,11 @@ func TestClassCanUseThePoolAndKMSOfAnotherHost(t *testing.T) {
 
 func TestChartRefusesWhatContradictsTheRouter(t *testing.T) {
 	for _, c := range []struct{ values, want string }{
-		{routed(""), "router.pools is empty"},
-		{routed(tankPool + ", " + tankPool), `"tank" twice`},
-		{routed("{name: far, hosts: nas}"), `lacks the controller's pool "tank"`},
-		{routed("{name: tank, hosts: nas, labels: {ssd: yes}}"), "in quotes"},
-		{routed(twoHosts) + "retiredPools: far", "also in router.pools"},
-		{routed(tankPool) + "routerConfig: {router: {pools: []}}", "use router.pools"},
-		{routed(tankPool, "nodeSelector: {node-restriction.kubernetes.io/tarn-router: null}"), "any node can set"},
-		{routed(tankPool, "certSecret: tarn-directory-node"), "which node pods mount"},
-		{routed(tankPool, "replica: 1"), "/router"},
-		{outside + routed("{name: tank, hosts: nas}"), "set portalHints"},
-		{outside + routed(twoHosts) + storageClass("pool: fast"), "one of tank, far"},
-		{routed(tankPool) + storageClass("pool: tank, pool_selector: a"), "both pool and poolSelector"},
+		{twoHosts + "retiredPools: far", "also in hosts"},
+		{outside + "router: {nodeSelector: {node-restriction.kubernetes.io/tarn-router: null}}", "any node can set"},
+		{oneHost + "router: {replica: 1}", "/router"},
+		{twoHosts + storageClass("pool: fast"), "one of tank, far"},
+		{oneHost + storageClass("pool: tank, pool_selector: a"), "both pool and poolSelector"},
 		{storageClass("poolSelector: a"), "needs a router"},
 	} {
 		if _, err := chart(t, c.values); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -238,7 +181,7 @@ func TestChartRefusesWhatContradictsTheRouter(t *testing.T) {
 }
 
 func TestPrometheusScrapesTheRouterInsteadOfTheController(t *testing.T) {
-	objects := validChart(t, routed(tankPool)+"metrics: {enabled: true, podMonitor: {enabled: true}}\ncontrollerConfig: {volumeMetricsLimit: 5}")
+	objects := validChart(t, oneHost+"metrics: {enabled: true, podMonitor: {enabled: true}}\ncontrollerConfig: {volumeMetricsLimit: 5}")
 	for kind, want := range map[string]string{
 		"PodMonitor": "operator:NotIn values:[controller]", "NetworkPolicy": "port:19802", "Deployment": "containerPort:19802 name:metrics",
 	} {

@@ -112,17 +112,11 @@ var settings = map[string]forms{
 	"pools: [{name: a, parent: a/b, addresses: 192.0.2.1, %s}]": {
 		`iscsiPort: "3261"|iscsiPort: 0|chap: None|chap: ""|chap: null`, `iscsiPort: 99999|iscsiPort: "99999"|iscsiPort: -1|chap: no|port: 1`},
 
-	"directory: {%s}": {`address: 9806|servers: "192.0.2.10, nas:1"|iscsiOutage: 2 hours|nfsNetwork: 10.9.0.0/16`,
-		`certDir: a|redirectPort: 0|address: nas|address: 0|servers: a/b|nfsNetwork: 10.0.0.0/25|nfsNetwork6: 10.0.0.0/8|nfsNetwork6: lan|port: 1`},
-	"directory: {pools: %s}": {`{a: [192.0.2.10, "nas:1"]}`, `{a: "nas:0"}|{a/b: nas}`},
-	"zoneFromLabel: %s":      booleans,
-	"router: {%s}":           {`port: 0|pools: {name: a, hosts: nas}`, `port: 99999|port: 9802|pools: [{name: a}]|pools: [{name: A, hosts: nas}]`},
-	"router: {pools: [{name: a, hosts: %s}]}": {`"192.0.2.1:1, NAS.lan."|"2001:db8::1"|"[2001:db8::1]:9806"`,
-		`[]|9806|192.0.2.256|"nas:0"|"nas:65536"|"nas:"|"https://nas"|a..b`},
-	"router: {pools: [{name: a, hosts: nas, %s}]}": {`labels: {a.b/c: "010"}|zone: " a"|zone: ""|cordoned: "yes"`,
-		`labels: {a b: c}|labels: {a: ""}|labels: a|zone: a/b|cordoned: 2|parent: a/b`},
-	"replication: {%s}": {`port: 9000|bandwidthBytes: 50Mi|standby: {interval: 1h}`,
-		`hosts: nas|port: 0|hosts: 192.0.2.11|bandwidthBytes: 50|standby: {pools: far}|standby: {interval: 1s}`},
+	"directory: {%s}": {`address: ""|certDir: /a|iscsiOutage: 2 hours|nfsNetwork: 10.9.0.0/16`,
+		`address: 9806|servers: 192.0.2.10|pools: {a: b}|redirectPort: 0|nfsNetwork: 10.0.0.0/25|nfsNetwork6: 10.0.0.0/8|nfsNetwork6: lan|port: 1`},
+	"zoneFromLabel: %s": booleans,
+	"router: {%s}":      {`port: 0`, `port: 9802`},
+	"replication: {%s}": {`port: 9000|bandwidthBytes: 50Mi|standby: {interval: 1h}`, `port: 0|hosts: 192.0.2.11|bandwidthBytes: 50|standby: {host: 192.0.2.11}`},
 	"backup: {%s}": {`restic: /a|restic: ""|targets: {name: " Offsite", repository: /r, secrets: /s}`,
 		`restic: a|targets: a|targets: {name: a, repository: /r}|targets: {name: None, repository: /r, secrets: /s}|` +
 			`targets: [{name: a, repository: /r, secrets: /s}, {name: A, repository: /r, secrets: /s}]`},
@@ -207,7 +201,7 @@ func TestChartAndProgramReadSettingsAlike(t *testing.T) {
 
 func TestEverySettingIsCompared(t *testing.T) {
 	// The chart sets these keys in all files or in none. hosts_test.go covers them.
-	formats := slices.AppendSeq([]string{"hosts:", "sharedCertificates:", "sharedSettings:"}, maps.Keys(settings))
+	formats := slices.AppendSeq([]string{"hosts:", "sharedSettings:"}, maps.Keys(settings))
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[config.Config]()) {
 		key := field.Tag.Get("yaml")
 		if key != "-" && !slices.ContainsFunc(formats, func(f string) bool { return strings.HasPrefix(f, key+":") }) {
@@ -220,7 +214,6 @@ func TestSpellingsOfChartValuesRenderAlike(t *testing.T) {
 	for typed, canonical := range map[string]string{
 		`protocols: " NFS "`:           `protocols: [nfs]`,
 		`snapshots: "no"`:              `snapshots: false`,
-		`controller: {enabled: "No"}`:  `controller: {enabled: false}`,
 		`chap: {nodeKeyOnHost: "yes"}`: `chap: {nodeKeyOnHost: true}`,
 		`ports: {node: "20000"}`:       `ports: {node: 20000}`,
 		`node: {kubeletDir: /k/}`:      `node: {kubeletDir: /k}`,

@@ -95,7 +95,7 @@ func TestLocalAccessChangesTheShippedClasses(t *testing.T) {
 func TestEncryptedClassNeedsItsKMS(t *testing.T) {
 	const class = "storageClasses: [{name: a, parameters: {protocol: iscsi, encryption: AES-256-GCM, kms: Vault}}]\n"
 	for _, values := range []string{
-		"kms: {name: vault, endpoint: /a}", "controllerConfig: {kms: {name: VAULT, endpoint: /a}}", "controller: {enabled: false}", "protocols: nfs",
+		"kms: {name: vault, endpoint: /a}", "controllerConfig: {kms: {name: VAULT, endpoint: /a}}", listed(outerHost) + "pools: []", "protocols: nfs",
 	} {
 		mustTemplate(t, class+values)
 	}

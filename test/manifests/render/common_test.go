@@ -15,7 +15,6 @@ import (
 const everything = `kmsProvider: {enabled: true}
 csiDriver: {storageCapacity: true}
 chap: {secretsNamespace: a}
-directory: {servers: 192.0.2.10}
 metrics: {enabled: true, podMonitor: {enabled: true}, prometheusRule: {enabled: true}, dashboard: {enabled: true}}
 `
 

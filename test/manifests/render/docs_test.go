@@ -114,16 +114,19 @@ func TestTheChartTakesTheDocumentedValues(t *testing.T) {
 // ofPod matches the suffix that a StatefulSet or DaemonSet adds to a pod's name.
 var ofPod = regexp.MustCompile(`-(0|abcde)$`)
 
-// Every tarn-* name in a kubectl command is an object of an overlay, a mounted Secret
+// Every tarn-* name in a kubectl command is an object of the chart or an overlay, a mounted Secret
 // or a node label.
 func TestKubectlIsAskedForWhatThereIs(t *testing.T) {
 	var names, labels []string
-	components := map[string][]string{"combined": {"two-hosts", "router"}} // these components add Secrets and labels
+	layouts := [][]Object{mustTemplate(t, listed(innerHost)+"router: {enabled: true}")}
 	for _, overlay := range Overlays {
-		objects, err := Kustomize(overlay, components[overlay]...)
+		objects, err := Kustomize(overlay)
 		if err != nil {
 			t.Fatal(err)
 		}
+		layouts = append(layouts, objects)
+	}
+	for _, objects := range layouts {
 		for _, o := range objects {
 			names = append(names, o.Text("metadata", "name"))
 			spec, _ := o["spec"].(map[string]any)

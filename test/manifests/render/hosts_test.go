@@ -13,14 +13,9 @@ import (
 
 const (
 	notesFile  = "tarn/templates/NOTES.txt"
-	noPod      = "pools: []\ncontroller: {enabled: false}\nportalHints: 192.0.2.10\n"
 	innerHost  = "{name: a, address: 192.0.2.10, inCluster: true, pools: {name: tank}}"
 	secondHost = "{name: b, address: 192.0.2.11, inCluster: true, pools: {name: tank, standbyEvery: 5m}}"
 	outerHost  = "{name: nas, address: 192.0.2.12, pools: [{name: far}, {name: tank, parent: big/csi}]}"
-	withCopy   = `pools: {name: tank, parent: tank/csi, addresses: [192.0.2.10, 192.0.2.11]}
-directory: {servers: [192.0.2.10, 192.0.2.11]}
-controllerConfig: {replication: {hosts: [192.0.2.10, 192.0.2.11], standby: {host: 192.0.2.11}}}
-`
 )
 
 func listed(hosts ...string) string { return "hosts: [" + strings.Join(hosts, ", ") + "]\n" }
@@ -28,37 +23,17 @@ func listed(hosts ...string) string { return "hosts: [" + strings.Join(hosts, ",
 // edited returns a list with one change to innerHost.
 func edited(from, to string) string { return listed(strings.Replace(innerHost, from, to, 1)) }
 
-// upgraded renders an upgrade in a cluster that has the nodes a and b, and no Secret.
-func upgraded(t *testing.T, from, to string) (map[string]string, error) {
-	t.Helper()
-	installed, err := Template("tarn", combinedWith(t, from), Newest)
-	if err != nil {
-		t.Fatal(err)
+func TestOneUpgradeGivesOneHostTheList(t *testing.T) {
+	const from = "controller: {nodeName: a}\n"
+	to := from + listed(innerHost, outerHost)
+	got, gotErr := upgradeWith(t, from, to, "")
+	want, wantErr := renderFiles("tarn", combinedWith(t, to), Newest, nil)
+	exceptNotes := cmpopts.IgnoreMapEntries(func(name, _ string) bool { return name == notesFile })
+	if diff := cmp.Diff(want, got, exceptNotes); gotErr != nil || wantErr != nil || diff != "" {
+		t.Errorf("with a cluster: %v, without: %v\n%s", gotErr, wantErr, diff)
 	}
-	for _, name := range []string{"a", "b"} {
-		metadata := map[string]any{"name": name, "labels": map[string]any{"kubernetes.io/os": "linux"}}
-		installed = append(installed, Object{"apiVersion": "v1", "kind": "Node", "metadata": metadata})
-	}
-	return renderFiles("tarn", combinedWith(t, to), Newest, store{objects: installed})
-}
-
-func TestOneUpgradeSwitchesEachLayoutToHosts(t *testing.T) {
-	for from, added := range map[string]string{
-		"controller: {nodeName: a}\n": listed(innerHost, outerHost),
-		withCopy:                      listed(innerHost, secondHost, outerHost),
-		noPod:                         edited("inCluster: true,", "") + "router: {nodeNames: b}",
-
-		"router: {enabled: true, nodeNames: a, pools: [{name: tank, hosts: a.lan}, {name: far, hosts: 192.0.2.12}]}\n": listed(innerHost, outerHost),
-	} {
-		got, gotErr := upgraded(t, from, from+added)
-		want, wantErr := renderFiles("tarn", combinedWith(t, from+added), Newest, nil)
-		exceptNotes := cmpopts.IgnoreMapEntries(func(name, _ string) bool { return name == notesFile })
-		if diff := cmp.Diff(want, got, exceptNotes); gotErr != nil || wantErr != nil || diff != "" {
-			t.Errorf("%s: with a cluster: %v, without: %v\n%s", from, gotErr, wantErr, diff)
-		}
-		if notes := got[notesFile]; strings.Count(notes, "machines invite") != 1 || !strings.Contains(notes, "hosts replaces it") {
-			t.Errorf("%s: the notes are %s", from, notes)
-		}
+	if notes := got[notesFile]; strings.Count(notes, "machines invite") != 1 || !strings.Contains(notes, "hosts replaces it") {
+		t.Errorf("the notes are %s", notes)
 	}
 }
 
@@ -74,12 +49,6 @@ func TestSwitchToHostsChangesNoPool(t *testing.T) {
 		{edited("true", "false"), "removes the controller"},
 		{listed(innerHost) + "controller: {nodeName: b}", "removes the controller"},
 		{listed(outerHost, innerHost), "list tank first"},
-		{listed(innerHost) + withCopy, "changes the addresses"},
-		{listed(innerHost, strings.Replace(secondHost, ", standbyEvery: 5m", "", 1)) + withCopy, "ends the standby"},
-		{listed(innerHost) + routed("{name: tank, hosts: a, labels: {a: b}}"), "changes labels"},
-		{listed(innerHost) + routed("{name: tank, hosts: a, cordoned: true}"), "changes cordoned"},
-		{listed(innerHost) + routed("{name: tank, hosts: '192.0.2.10:1'}"), "lacks the host 192.0.2.10:1"},
-		{listed(innerHost) + routed("{name: tank, hosts: a}", "{name: far, hosts: b}"), "lacks the pool far"},
 	} {
 		if _, err := Template("tarn", combinedWith(t, c.values), Newest); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", c.values, err, c.want)
@@ -94,7 +63,7 @@ func TestUpgradeOfHosts(t *testing.T) {
 		{edited("name: a", "name: c"), "no Node has that name"},
 		{"controller: {nodeName: a}", "keep hosts"},
 	} {
-		if _, err := upgraded(t, listed(innerHost, outerHost), c.to); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if _, err := upgradeWith(t, listed(innerHost, outerHost), c.to, ""); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", c.to, err, c.want)
 		}
 	}
@@ -105,7 +74,7 @@ func TestHostsPlaceThePods(t *testing.T) {
 	for _, c := range []struct{ values, controller, router string }{
 		{listed(innerHost, secondHost, outerHost), "replicas:2 values:[a] values:[b] podAntiAffinity", "replicas:2 values:[a] values:[b]"},
 		{listed(innerHost) + "router: {nodeNames: c, hostNetwork: true}", "replicas:1 values:[a]", "replicas:1 values:[c]"},
-		{listed(innerHost) + routed(), "replicas:1 values:[a]", "replicas:2 tarn-router:true"},
+		{listed(innerHost) + "router: {enabled: true}", "replicas:1 values:[a]", "replicas:2 tarn-router:true"},
 		{listed(outerHost) + "pools: []", "", "replicas:2 tarn-router:true"},
 	} {
 		objects, err := Template("tarn", combinedWith(t, c.values), Newest)
@@ -121,15 +90,13 @@ func TestHostsPlaceThePods(t *testing.T) {
 
 func TestNotesWarnOfIgnoredValues(t *testing.T) {
 	for _, c := range []struct{ values, want string }{
-		{withCopy, ""},
+		{"", ""},
 		{listed(innerHost, outerHost) + "pools: []", "all routers run on a,"},
 		{listed(outerHost) + "pools: []\nretiredPools: old\ncontrollerConfig: {replication: {port: 2000}}", ""},
-		{listed(innerHost, secondHost) + withCopy, "pools|directory.servers|controllerConfig.replication.hosts|controllerConfig.replication.standby"},
-		{noPod + "controllerConfig: {replication: {hosts: 192.0.2.11}}", "nodeNetworks|controllerConfig.replication"},
-		{"router: {pools: {name: tank, hosts: a}}\nsharedCertificates: false", "router.pools|sharedCertificates"},
-		{"controllerConfig: {iscsiOutage: 1h, replication: {standby: {interval: 1h}}}", "controllerConfig.iscsiOutage|controllerConfig.replication.standby"},
-		{"directory: {servers: [192.0.2.10, 192.0.2.11]}", "the pool tank has fewer addresses"},
-		{strings.Replace(withCopy, "host: 192.0.2.11", "host: 192.0.2.1", 1), "controllerConfig.replication.standby.host adds"},
+		{listed(innerHost, secondHost) + "sharedCertificates: false\ndirectory: {servers: 192.0.2.10}", "directory.servers|pools"},
+		{listed(outerHost) + "pools: []\ncontroller: {enabled: false}\ncontrollerConfig: {closeParents: true}", "controller.enabled|controllerConfig.closeParents"},
+		{"router: {nodeNames: a}", "router.nodeNames"},
+		{"controllerConfig: {iscsiOutage: 1h}", "controllerConfig.iscsiOutage"},
 	} {
 		files, err := renderFiles("tarn", combinedWith(t, c.values), Newest, nil)
 		got := strings.Split(files[notesFile], "WARNING: ")[1:]

@@ -50,18 +50,20 @@ func Root() string {
 	panic("the working directory is outside the project")
 }
 
+// Manifests returns the directory of the overlays and components.
+func Manifests() string { return filepath.Join(Root(), "deploy/kubernetes") }
+
 // Overlays lists the installable overlays.
-var Overlays = []string{"combined", "combined-1.29", "encrypted", "split", "appliance", "csi-0.2"}
+var Overlays = []string{"combined", "combined-1.29", "encrypted", "split", "csi-0.2"}
 
 // Components maps each optional component to the overlays that it supports.
 var Components = map[string][]string{
 	"storage-capacity": {"combined", "combined-1.29", "split"},
 	"ephemeral":        {"combined", "combined-1.29"},
-	"chap-secrets":     {"combined", "combined-1.29", "split", "appliance"},
-	"two-hosts":        {"combined", "combined-1.29", "encrypted", "appliance"},
-	"node-key-on-host": {"combined", "combined-1.29", "split", "appliance"},
+	"chap-secrets":     {"combined", "combined-1.29", "split"},
+	"node-key-on-host": {"combined", "combined-1.29", "split"},
 
-	"without-snapshots": {"combined", "combined-1.29", "split", "appliance"},
+	"without-snapshots": {"combined", "combined-1.29", "split"},
 	"registry":          Overlays,
 }
 
@@ -96,7 +98,7 @@ func Kustomize(overlay string, components ...string) ([]Object, error) {
 
 func build(overlay string, components []string) ([]byte, error) {
 	disk := filesys.MakeFsOnDisk()
-	folder := filepath.Join(Root(), "deploy/kubernetes/overlays", overlay)
+	folder := filepath.Join(Manifests(), "overlays", overlay)
 	if len(components) > 0 {
 		// Add the components in a temporary overlay, as a user would.
 		top, err := filesys.NewTmpConfirmedDir()
@@ -104,7 +106,7 @@ func build(overlay string, components []string) ([]byte, error) {
 			return nil, err
 		}
 		defer disk.RemoveAll(top.String()) //nolint:errcheck // a temporary folder
-		base, err := filepath.Rel(top.String(), filepath.Join(Root(), "deploy/kubernetes"))
+		base, err := filepath.Rel(top.String(), Manifests())
 		if err != nil {
 			return nil, err
 		}

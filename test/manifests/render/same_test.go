@@ -1,7 +1,10 @@
 package render
 
 import (
+	"bytes"
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,8 +28,6 @@ var releases = []struct {
 	{overlay: "encrypted", kubernetes: Newest, values: []string{"combined"},
 		extra: map[string]any{"kmsProvider": map[string]any{"enabled": true}}},
 	{overlay: "split", kubernetes: Newest, values: []string{"split-nfs", "split-iscsi"}},
-	{overlay: "appliance", kubernetes: Newest, values: []string{"appliance"}},
-	{overlay: "combined", components: []string{"router"}, kubernetes: Newest, values: []string{"router"}},
 	{overlay: "combined", components: []string{"storage-capacity"}, kubernetes: Newest, values: []string{"combined"},
 		extra: map[string]any{"csiDriver": map[string]any{"storageCapacity": true}}},
 	{overlay: "combined", components: []string{"chap-secrets"}, kubernetes: Newest, values: []string{"combined"},
@@ -35,6 +36,18 @@ var releases = []struct {
 		extra: map[string]any{"chap": map[string]any{"nodeKeyOnHost": true}}},
 	{overlay: "combined", components: []string{"ephemeral"}, kubernetes: Newest, values: []string{"combined"},
 		extra: map[string]any{"ephemeral": map[string]any{"pool": "tank"}}},
+}
+
+func TestGeneratedFilesAreCurrent(t *testing.T) {
+	files, err := Generate()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range files {
+		if got, err := os.ReadFile(filepath.Join(Manifests(), name)); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%s differs from the chart (%v): run `make overlays`", name, err)
+		}
+	}
 }
 
 func TestChartAndKustomizeMakeTheSame(t *testing.T) {
@@ -55,7 +68,7 @@ func TestChartAndKustomizeMakeTheSame(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				for k, v := range byName(t, withOneAccount(objects)) {
+				for k, v := range byName(t, objects) {
 					if got[k] != nil {
 						t.Errorf("%s: %s is made twice", name, k)
 					}
@@ -69,45 +82,11 @@ func TestChartAndKustomizeMakeTheSame(t *testing.T) {
 	}
 }
 
-// withOneAccount removes the sidecars' own account, which only the chart has.
-func withOneAccount(objects []Object) []Object {
-	isOfAccount := func(item any) bool {
-		fields, _ := item.(map[string]any)
-		name := strings.ToLower(Object(fields).Text("name"))
-		return strings.HasPrefix(name, "sidecar") || strings.HasPrefix(name, "tarn-sidecar")
-	}
-	var remove func(m map[string]any)
-	remove = func(m map[string]any) {
-		delete(m, "initContainers")
-		for key, value := range m {
-			list, isList := value.([]any)
-			if isList {
-				list = slices.DeleteFunc(list, isOfAccount)
-				m[key] = list
-			}
-			for _, item := range append(slices.Clone(list), value) {
-				if fields, isMap := item.(map[string]any); isMap {
-					remove(fields)
-				}
-			}
-		}
-	}
-	objects = slices.DeleteFunc(objects, func(o Object) bool { return isOfAccount(o["metadata"]) })
-	for _, o := range objects {
-		remove(o)
-	}
-	return objects
-}
-
-// followCapacitySteps makes the changes that the README leaves to users, because a component cannot edit a configuration file.
+// followCapacitySteps makes the change that the README leaves to users, because a component cannot edit a configuration file.
 func followCapacitySteps(objects map[string]any, components []string) {
-	routed := slices.Contains(components, "router")
 	for name, o := range objects {
-		switch o := o.(map[string]any); {
-		case o["kind"] == "CSIDriver" && routed:
-			o["spec"].(map[string]any)["storageCapacity"] = true
-		case name == "ConfigMap tarn/tarn-node" && (routed || slices.Contains(components, "storage-capacity")):
-			o["data"].(map[string]any)["node.yaml"].(map[string]any)["topology"] = map[string]any{"kubernetes.io/os": "linux"}
+		if name == "ConfigMap tarn/tarn-node" && slices.Contains(components, "storage-capacity") {
+			o.(map[string]any)["data"].(map[string]any)["node.yaml"].(map[string]any)["topology"] = map[string]any{"kubernetes.io/os": "linux"}
 		}
 	}
 }
@@ -203,7 +182,7 @@ func plain(t *testing.T, m map[string]any) {
 }
 
 func TestHelmLint(t *testing.T) {
-	for _, name := range []string{"combined", "split-nfs", "split-iscsi", "appliance", "router", "hosts"} {
+	for _, name := range []string{"combined", "split-nfs", "split-iscsi", "hosts"} {
 		for _, m := range Lint(read(t, name)) {
 			if m.Severity > support.InfoSev {
 				t.Errorf("%s: %v", name, m)
@@ -230,10 +209,8 @@ func TestValuesThatAreRefused(t *testing.T) {
 			v["ephemeral"] = map[string]any{"pool": "fast"}
 		},
 		"outside the cluster": func(v map[string]any) {
-			v["ephemeral"], v["controller"] = map[string]any{"pool": "tank"}, map[string]any{"enabled": false}
-		},
-		"capacity reporting needs": func(v map[string]any) {
-			v["csiDriver"], v["controller"] = map[string]any{"storageCapacity": true}, map[string]any{"enabled": false}
+			v["ephemeral"], v["pools"] = map[string]any{"pool": "tank"}, nil
+			v["hosts"] = map[string]any{"name": "a", "address": "192.0.2.10", "pools": map[string]any{"name": "tank"}}
 		},
 		"storageClasses[0].mountOptions is": func(v map[string]any) {
 			v["storageClasses"] = []any{map[string]any{"name": "x", "parameters": map[string]any{}, "mountOptions": []any{"-o hard"}}}

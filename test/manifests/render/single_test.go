@@ -41,7 +41,7 @@ func TestASingleMachineRefusesWhatNeedsAnAddress(t *testing.T) {
 		localOnly + listed(singleHost, outerHost):                              "give each host its address",
 		localOnly + listed("{name: a, inCluster: false, pools: {name: tank}}"): "remove inCluster",
 		localOnly + listed("{name: a, pools: {name: tank, standbyEvery: 5m}}"): "cannot use standbyEvery",
-		localOnly + listed(singleHost) + "router: {enabled: true}":             "contradict it",
+		localOnly + listed(singleHost) + "router: {enabled: true}":             switchStep,
 		"localOnly: true\n" + listed(singleHost):                               "contradict it",
 	})
 }

@@ -49,12 +49,25 @@ type sidecar struct {
 	args                 []string
 }
 
+// layout renders an overlay with its components, or the chart's example with a router.
+func layout(with []string) ([]render.Object, error) {
+	if slices.Contains(render.Overlays, with[0]) {
+		return render.Kustomize(with[0], with[1:]...)
+	}
+	values, err := render.Values(with[0])
+	if err != nil {
+		return nil, err
+	}
+	values["csiDriver"] = map[string]any{"storageCapacity": true}
+	return render.Template("tarn", values, render.Newest)
+}
+
 // controllers returns the controller sidecars of the overlays that use the versions in
 // go.mod.
 func controllers(t *testing.T) (list []sidecar) {
 	t.Helper()
-	for _, with := range [][]string{{"combined"}, {"combined", "storage-capacity"}, {"combined", "router"}, {"split"}} {
-		objects, err := render.Kustomize(with[0], with[1:]...)
+	for _, with := range [][]string{{"combined"}, {"combined", "storage-capacity"}, {"split"}, {"hosts"}} {
+		objects, err := layout(with)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -137,25 +150,6 @@ func TestSidecarsHaveTheirFlags(t *testing.T) {
 	for name := range modules {
 		if found[name] != 5 {
 			t.Errorf("%d controllers have a %s", found[name], name)
-		}
-	}
-}
-
-// The systemd units pass the same sidecar flags as the pods.
-func TestSidecarsOfSystemdHaveTheirFlags(t *testing.T) {
-	for _, c := range controllers(t) {
-		if c.overlay != "combined" || modules[c.name] == "" {
-			continue
-		}
-		raw, err := os.ReadFile(filepath.Join(render.Root(), "deploy/systemd", c.name+".env"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, line, _ := strings.Cut(string(raw), "\nSIDECAR_ARGS=")
-		args := append([]string{"--csi-address=/csi/csi.sock"}, strings.Fields(line)...)
-		wantFlags(t, c.name, known(t, c.name), args)
-		if !slices.Equal(args, c.args) {
-			t.Errorf("%s has %q in its pod, and %q with systemd", c.name, c.args, args)
 		}
 	}
 }

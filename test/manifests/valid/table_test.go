@@ -52,7 +52,7 @@ func TestTheTableOfTheCSIDriverIsTrue(t *testing.T) {
 			}
 		}
 	}
-	for _, overlay := range []string{"combined-1.29", "appliance"} {
+	for _, overlay := range []string{"combined-1.29", "encrypted"} {
 		if got, want := driver(t, overlay, "io.github.tarn-csi"), driver(t, "combined", "io.github.tarn-csi"); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s has %v, combined %v", overlay, got, want)
 		}

@@ -151,24 +151,17 @@ func TestKubernetesTakesTheOverlays(t *testing.T) {
 		check(t, overlay, func() ([]render.Object, error) { return render.Kustomize(overlay) })
 		check(t, overlay+" with components", func() ([]render.Object, error) { return render.Kustomize(overlay, render.For(overlay)...) })
 	}
-	for _, overlay := range []string{"combined-1.29", "encrypted", "appliance"} {
-		check(t, overlay+" with a router", func() ([]render.Object, error) {
-			return render.Kustomize(overlay, append(render.For(overlay), "router")...)
-		})
-	}
 }
 
 func TestKubernetesTakesTheChart(t *testing.T) {
-	for _, name := range []string{"combined", "split-nfs", "split-iscsi", "appliance", "router", "hosts"} {
+	for _, name := range []string{"combined", "split-nfs", "split-iscsi", "hosts"} {
 		check(t, name, func() ([]render.Object, error) {
 			values, err := render.Values(name)
 			if err != nil {
 				return nil, err
 			}
-			values["csiDriver"] = map[string]any{"storageCapacity": name != "appliance", "preventPodSchedulingIfMissing": true, "nodeAllocatableUpdatePeriodSeconds": 60}
-			if name != "appliance" {
-				values["ephemeral"] = map[string]any{"pool": "tank"}
-			}
+			values["csiDriver"] = map[string]any{"storageCapacity": true, "preventPodSchedulingIfMissing": true, "nodeAllocatableUpdatePeriodSeconds": 60}
+			values["ephemeral"] = map[string]any{"pool": "tank"}
 			return render.Template(name, values, "v1.37.3")
 		})
 	}

@@ -69,7 +69,7 @@ type sharedTarget struct{ *lab.ReplicaCluster }
 // TestBackupsWithTwoHosts runs scenarios that build on each other.
 func TestBackupsWithTwoHosts(t *testing.T) {
 	c := sharedTarget{lab.NewReplicaCluster(t)}
-	c.IsRouted = true
+	c.HasSecondPool, c.StandbyHost = true, c.Second
 	c.PlayScenarios(c.setUp,
 		lab.NewScenario("Router", c.router),
 		lab.NewScenario("Standby", c.onlyTheActiveCopy),
@@ -79,8 +79,7 @@ func TestBackupsWithTwoHosts(t *testing.T) {
 }
 
 func (c sharedTarget) serve(g *lab.Guest, bandwidthBytes int) {
-	c.Configure(g, "replication: {hosts: "+lab.HostsOfTank+", standby: {host: "+lab.SecondAddress+", pools: [tank], interval: 1h}}",
-		targetSetting("rest:http://"+targetAddress, bandwidthBytes), "reconcileInterval: 30s")
+	c.Configure(g, targetSetting("rest:http://"+targetAddress, bandwidthBytes), "reconcileInterval: 30s")
 	lab.StartDaemon(g)
 }
 
@@ -88,7 +87,7 @@ func (c sharedTarget) setUp() {
 	c.First.ShareBackupTools()
 	c.Second.ShareBackupTools()
 	c.BootAll(c.First, c.Second)
-	c.EquipHosts()
+	c.EquipHosts("bin/tarn", nil)
 	c.OnEach(prepareTarget, c.First, c.Second)
 	c.Second.Start("rclone", "serve", "restic", "--addr", targetAddress, "/srv/repository")
 	c.Second.Sh("zfs create vault/second")
@@ -96,8 +95,7 @@ func (c sharedTarget) setUp() {
 	c.serve(c.Second, 0)
 	c.serve(c.First, 0)
 	c.Eventually(c.First, "tarn pool sync tank")
-	lab.ServeRouter(c.Second, "{name: second, hosts: ["+lab.SecondAddress+"]}")
-	c.Eventually(c.Second, lab.InRouter+"volumes")
+	c.ServeRouter(c.Second, c.First)
 }
 
 // router expects that each host protects its own volume unasked, and can read the other's backups.

@@ -3,6 +3,7 @@
 package failover
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/tarn-csi/tarn/test/lab"
@@ -11,21 +12,17 @@ import (
 // joinDisks gives a new pair one DRBD resource for all disks, because the setup keeps the layout that it finds.
 const joinDisks = "mkdir -p /etc/drbd.d; echo '# meta-disk' >/etc/drbd.d/tarn-tank.res\n"
 
-// TestFailoverWithUpgrade upgrades a pair from 0.6.0 while a node writes. The pair has the layout and the
-// certificates of the first version with failover.
+// TestFailoverWithUpgrade upgrades a pair from 0.6.0 while a node writes. The pair starts with the layout and the
+// certificates of the first version with failover, so it must first switch to the list of hosts.
 func TestFailoverWithUpgrade(t *testing.T) {
 	c := &cluster{lab.NewFailoverCluster(t, lab.DisksPerHost)}
 	c.Installer = joinDisks + lab.InstallReleasedTarn
-	c.PlayScenarios(func() {
-		c.SetUpWithSharedCertificates()
-		c.Node.Write(lab.ConfigFile, "mode: node", "nodeName: node-1", "portalHints: "+lab.HostsOfTank, "directory: {servers: "+lab.HostsOfTank+"}")
-		c.Node.Sh("cp -r /mnt/setup/certs /var/lib/tarn; systemctl enable --now tarn")
-		lab.WaitReady(t, c.Node, "")
-		c.UseVolumes()
-	},
+	c.PlayScenarios(c.setUpWithSharedCertificates,
+		lab.NewScenario("Switch", c.switchToList),
 		lab.NewScenario("Packages", func() {
 			active := c.Storage
 			c.HoldingLock(func() {
+				c.Node.Sh(lab.InstallPackage)
 				for _, g := range []*lab.Guest{c.Standby, active} {
 					c.UpgradePackage(g)
 					c.Settle(g)
@@ -35,6 +32,7 @@ func TestFailoverWithUpgrade(t *testing.T) {
 			if c.Storage != active {
 				c.T.Fatal("the upgrade has moved the pool")
 			}
+			c.AllAreHealthy()
 		}),
 		lab.NewScenario("Joined", func() { c.unitStops("stop pacemaker") }),
 		lab.NewScenario("Split", func() {
@@ -47,16 +45,37 @@ func TestFailoverWithUpgrade(t *testing.T) {
 			})
 			c.OnEach("drbdsetup status tank-1; tarn check", c.First, c.Second)
 		}),
-		lab.NewScenario("Switch", c.switchToList),
+		lab.NewScenario("PlannedMove", c.PlannedMove),
 		lab.NewScenario("Records", c.VerifyRecords),
 	)
+}
+
+// setUpWithSharedCertificates takes the steps of the manual of 0.6.0.
+func (c *cluster) setUpWithSharedCertificates() {
+	const host = "- {name: %s, address: %s, disks: [/dev/disk/by-id/virtio-disk0, /dev/disk/by-id/virtio-disk1]}"
+	c.Install()
+	c.Node.Sh("systemctl enable --now corosync-qnetd")
+	c.First.Write("/etc/tarn/ha.yaml", c.Describe([]string{
+		"pool: tank", "hosts:", fmt.Sprintf(host, c.First.Name, lab.StorageAddress), fmt.Sprintf(host, c.Second.Name, lab.SecondAddress), "witness: " + lab.NodeAddress,
+	}))
+	c.First.Sh("echo " + lab.Quote(lab.KMSSetting+"\n"+lab.HTTPSetting) + " >>" + lab.ConfigFile + "\n" + lab.StartKMS + "tarn ha setup --yes")
+	c.Enter(c.First, "tar -C / -c etc/tarn/{ha.yaml,tarn.yaml,kms.keys} etc/corosync/authkey var/lib/tarn/{master.key,certs} | ssh "+c.Second.Name+" tar -C / -x")
+	c.Second.Sh("systemctl enable --now tarn-kms; tarn ha setup --yes")
+	c.Settle(c.Second)
+
+	c.First.Sh("tarn key node-1 --output /mnt/setup/node.key; mkdir /mnt/setup/certs; cp -r /var/lib/tarn/certs/node /mnt/setup/certs; sync -f /mnt/setup")
+	c.Node.Write(lab.ConfigFile, "mode: node", "nodeName: node-1", "portalHints: "+lab.HostsOfTank, "directory: {servers: "+lab.HostsOfTank+"}")
+	c.Node.Sh("systemctl start iscsid; modprobe nfs; install -D -m 600 -t /var/lib/tarn /mnt/setup/node.key; cp -r /mnt/setup/certs /var/lib/tarn; systemctl enable --now tarn")
+	c.StartWriterProgram()
+	lab.WaitReady(c.T, c.Node, "")
+	c.UseVolumes()
 }
 
 // switchToList replaces the shared certificates. The pool must stay, and the pair must keep its settings.
 func (c *cluster) switchToList() {
 	active, oldNode := c.Storage, c.WithSharedCertificate()
 	c.HoldingLock(func() {
-		c.Node.Sh(lab.InstallPackage)
+		c.RefusesUpgrade(c.Standby)
 		c.First.Sh("echo " + lab.Quote(c.HostList()) + " >>" + lab.ConfigFile + "; systemctl restart tarn")
 		c.Follow(c.First, "machines.md#invite-a-host", 0)
 		c.Undisturbed()
@@ -66,12 +85,8 @@ func (c *cluster) switchToList() {
 		c.First.Sh("echo 'sharedCertificates: false' >>" + lab.ConfigFile + "; systemctl restart tarn")
 		c.Eventually(c.First, "tarn machines remove stolen --yes")
 		c.Node.Sh("! " + oldNode)
-		c.OnEach("rm -r /var/lib/tarn/certs", c.Guests()...)
 	})
 	if c.Settle(active); c.Storage != active {
 		c.T.Error("the pool has moved")
 	}
-	c.Node.Sh("echo 'isolation: {enabled: true}' >>" + lab.ConfigFile + "; systemctl restart tarn")
-	c.AllAreHealthy()
-	c.PlannedMove()
 }

@@ -14,16 +14,27 @@ import (
 // The router runs on the node, and its restart with other settings stands in for an upgrade of the chart.
 type switching struct{ *lab.ReplicaCluster }
 
-// TestSwitch upgrades all machines while the node writes, and follows the switch to the list of hosts.
+// inRouter starts a command of the installed version with the router's settings.
+const inRouter = "TARN_CONFIG=/run/router.yaml tarn "
+
+// withoutList is the example of 0.6.0 for a host with a standby.
+const withoutList = `mode: controller
+pools: [{name: tank, parent: tank/csi, addresses: ` + lab.HostsOfTank + `}]
+directory: {address: "9806", servers: ` + lab.HostsOfTank + `}
+replication: {hosts: ` + lab.HostsOfTank + `, standby: {host: ` + lab.SecondAddress + `, interval: 1h}}`
+
+// TestSwitch switches to the list of hosts with 0.6.0 while the node writes. Only then does the package allow the upgrade,
+// for which each machine keeps its old lines and certificates.
 func TestSwitch(t *testing.T) {
 	c := switching{lab.NewReplicaCluster(t)}
-	c.AdaptNames("big/", "vault/", "inCluster: true, ", "")
+	c.AdaptNames("kubectl tarn machines ", inRouter+"machines ", "big/", "vault/", "inCluster: true, ", "")
 	c.PlayScenarios(c.setUp,
-		lab.NewScenario("Upgrade", func() { c.keepsWorking(c.upgrade) }),
+		lab.NewScenario("Refusal", c.refusal),
 		lab.NewScenario("List", func() { c.keepsWorking(func() { c.restartRouter(c.list()) }) }),
 		lab.NewScenario("FirstHost", func() { c.keepsWorking(func() { c.join(c.First) }) }),
 		lab.NewScenario("OtherMachines", func() { c.keepsWorking(c.joinOthers) }),
 		lab.NewScenario("End", func() { c.keepsWorking(c.end) }),
+		lab.NewScenario("Upgrade", func() { c.keepsWorking(c.upgrade); c.CallsWork() }),
 		lab.NewScenario("Migration", func() { c.Follow(c.First, "migrate", 0); c.HasMoved(); c.Soon(c.Second, "tarn pool sync tank") }),
 		lab.NewScenario("Records", c.VerifyFilesystems),
 	)
@@ -33,11 +44,10 @@ func (c switching) setUp() {
 	c.Installer = lab.InstallReleasedTarn
 	c.InstallWithPools()
 	c.First.Sh("zfs create tank/csi; tarn key --create; tarn cert --dir /mnt/setup/certs; tarn key node-1 --output /mnt/setup/node.key; cp /var/lib/tarn/master.key /mnt/setup; sync -f /mnt/setup")
-	example := strings.Join(c.SharedPageLines("replication", 1), "\n")
 	for _, g := range []*lab.Guest{c.Second, c.First} {
-		g.Write(lab.ConfigFile, strings.Replace(example, "tank/csi", c.ZpoolOf(g)+"/csi", 1))
+		g.Write(lab.ConfigFile, strings.Replace(withoutList, "tank/csi", c.ZpoolOf(g)+"/csi", 1))
 		g.Sh("install -D -m 600 -t /var/lib/tarn /mnt/setup/master.key; cp -r /mnt/setup/certs /var/lib/tarn; modprobe -a iscsi_target_mod target_core_iblock; systemctl enable --now nfs-server tarn")
-		g.Sh(lab.JoinReleasedRouter)
+		g.Sh(`{ echo data:; for file in /mnt/setup/{certs/host/*,master.key}; do echo "  ${file##*/}: $(base64 -w 0 $file)"; done; } | tarn join --router`)
 		g.Router = c.Node
 	}
 	c.Node.Write(lab.ConfigFile, "mode: node", "nodeName: node-1", "portalHints: "+lab.HostsOfTank, "directory: {pools: {tank: "+lab.HostsOfTank+"}}")
@@ -45,7 +55,7 @@ func (c switching) setUp() {
 mkdir -m 700 /run/router; cp -r /mnt/setup/certs/router /run/router/certs; chown -R 65534 /run/router`)
 	c.configureRouter("router: {pools: [{name: tank, hosts: " + lab.HostsOfTank + "}]}")
 	c.Node.Sh(lab.StartRouterUnit)
-	c.Eventually(c.Node, lab.InRouter+"volumes")
+	c.Eventually(c.Node, inRouter+"volumes")
 	c.StartWriterProgram()
 	for _, kind := range []string{"ext4", "nfs"} {
 		c.Volumes = append(c.Volumes, c.Use(c.First, "tank", kind, kind))
@@ -73,11 +83,17 @@ func (c switching) keepsWorking(step func()) {
 	const lasting = "zfs get -Ho value guid vault/csi/{ext4,nfs}; cksum /var/lib/tarn/master.key"
 	before := c.Second.Sh(lasting)
 	step()
-	c.Soon(c.Node, lab.InRouter+"volumes | grep tank/ext4")
+	c.Soon(c.Node, inRouter+"volumes | grep tank/ext4")
 	c.Soon(c.First, "tarn pool sync tank")
 	c.Undisturbed()
 	if after := c.Second.Sh(lasting); after != before {
 		c.T.Errorf("the standby's datasets and key have changed from\n%s\nto\n%s", before, after)
+	}
+}
+
+func (c switching) refusal() {
+	for _, g := range c.Guests() {
+		c.RefusesUpgrade(g)
 	}
 }
 
@@ -89,7 +105,7 @@ func (c switching) upgrade() {
 }
 
 func (c switching) join(host *lab.Guest) {
-	c.Enter(c.Node, strings.ReplaceAll(c.SharedPageLines("join-the-hosts", 0)[0], c.Second.Name, host.Name))
+	c.Enter(c.Node, inRouter+"machines invite "+host.Name+" | ssh "+host.Name+" tarn join")
 }
 
 func (c switching) joinOthers() {
@@ -98,11 +114,10 @@ func (c switching) joinOthers() {
 }
 
 func (c switching) end() {
+	c.RefusesUpgrade(c.First)
 	oldNode := c.WithSharedCertificate()
 	c.Node.Sh(oldNode)
 	c.restartRouter(c.list() + "\nsharedCertificates: false")
-	c.Soon(c.Node, lab.InRouter+"machines remove stolen --force --yes")
+	c.Soon(c.Node, inRouter+"machines remove stolen --force --yes")
 	c.Refuses(c.Node, oldNode)
-	c.OnEach("rm -rf /var/lib/tarn/certs /run/router/certs; systemctl restart tarn", c.Guests()...)
-	c.CallsWork()
 }

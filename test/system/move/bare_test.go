@@ -10,7 +10,7 @@ import (
 )
 
 // TestMoveOnABareNode moves a pool while a node without shell tools writes to it. The
-// second host boots after the first has stopped, so the test needs only two machines at a time.
+// second host is off until the first has stopped.
 func TestMoveOnABareNode(t *testing.T) {
 	m := &moveTest{Workload: lab.Workload{Trio: lab.NewTrio(t)}}
 	t.Cleanup(func() {
@@ -18,14 +18,18 @@ func TestMoveOnABareNode(t *testing.T) {
 			m.diagnose()
 		}
 	})
-	m.BootAll(m.Storage, m.Node)
+	m.BootAll(m.Guests()...)
 	m.PrepareFirstHost()
+	lab.PrepareHost(m.Standby)
+	m.Enlist("bin/tarn", m.Node)
+	m.Standby.Kill()
 	lab.StartDaemon(m.Storage)
 	m.PrepareNode()
 	m.Node.Sh("modprobe nfsv4")
 	// Make /mnt a shared mount, without leaving a covered mount of /mnt/setup below it.
 	m.Node.Sh("mount --mkdir --bind /mnt/setup /run/setup && umount -l /mnt/setup && mount --bind /mnt /mnt && " +
 		"mount --bind /run/setup /mnt/setup && mount --make-rshared /mnt")
+	m.Node.Sh("install -D -m 600 -t /mnt/.var/lib/tarn /var/lib/tarn/identity-node.json")
 	m.Node.Start(strings.Fields("env TARN_BARE_SHARE=/mnt hack/vm/bare-node serve " + lab.FollowingNode)...)
 	m.Node.Call("csi.v1.Identity/GetPluginInfo", "{}")
 	lab.WaitReady(t, m.Storage, "")

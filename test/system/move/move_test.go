@@ -221,6 +221,7 @@ func newTrio(t *testing.T) *lab.Trio {
 	m.PrepareFirstHost()
 	lab.PrepareHost(m.Standby)
 	m.Standby.Sh("blockdev --rereadpt /dev/vda; zpool create right vdc; zfs create right/csi")
+	m.Enlist("bin/tarn", m.Node)
 	lab.StartDaemon(m.Storage)
 	lab.StartDaemon(m.Standby)
 	m.PrepareNode()

@@ -30,6 +30,7 @@ func TestMoveBetweenVersions(t *testing.T) {
 		c.Storage.Sh("zpool destroy left; sed -i -E '/left|right/d' " + lab.ConfigFile)
 		lab.PrepareHost(c.Standby)
 		c.Standby.Sh("blockdev --rereadpt /dev/vda; sed -i -E '/left|right/d' " + lab.ConfigFile)
+		c.Enlist(lab.ReleasedTarn, c.Node)
 		lab.StartProgram(c.Storage, lab.ReleasedTarn)
 		lab.StartProgram(c.Standby, lab.ReleasedTarn)
 		c.PrepareNode()

@@ -3,15 +3,10 @@
 package outage
 
 import (
-	"context"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/base/run"
-	"github.com/tarn-csi/tarn/pkg/cli/join"
 	"github.com/tarn-csi/tarn/test/lab"
 )
 
@@ -20,15 +15,10 @@ import (
 var durableCases = []struct{ name, script string }{
 	{"master-key", "bin/tarn key --create --master-key-file $d/new/tarn/master.key"},
 	{"node-key", "bin/tarn key node-1 --master-key-file /media/master-key/new/tarn/master.key --output $d/node.key"},
-	{"certificates", "bin/tarn cert --dir $d/new/certs"},
 	{"kms-keys", "bin/tarn kms rotate --key-file $d/new/kms.keys"},
 	{"init-config", "mount -m --bind $d /etc/tarn"}, // the next case writes to it
 	{"init-units", "mount --bind $d /etc/systemd/system; modprobe nfs; hack/vm/services start nfs; bin/tarn init --yes --mode node --protocols nfs --address 127.0.0.1"},
-	{"join-units", "mount --bind $d /etc/systemd/system"}, // the next case writes to it
-	{"join-sidecars", sidecarVariable + `=$d "$self" -test.run '^TestStartSidecarsInGuest$'`},
 }
-
-const sidecarVariable = "TARN_TEST_SIDECAR_DIR"
 
 // hostPrograms replaces the programs that the guest lacks. Like the real programs, they sync nothing.
 const hostPrograms = `
@@ -40,10 +30,6 @@ case $* in
   'restart tarn') setsid -f tarn serve &>/run/tarn.log ;;
 esac
 END
-install /dev/stdin /usr/local/bin/podman <<'END'
-#!/bin/sh
-[ "$1" != cp ] || echo "$2" >"$3"
-END
 ln -s $PWD/bin/tarn /usr/local/bin
 `
 
@@ -52,7 +38,7 @@ const listFiles = `cd /media; { find . -printf '%p %M %l\n'; find . -type f -exe
 // durableFlags returns the flags for a guest that runs durableCases. They must follow the flags of two other disks.
 func durableFlags(t *testing.T) []string {
 	dir := t.TempDir()
-	flags := []string{"--share", filepath.Dir(os.Args[0]), "--env", "self=" + filepath.Join("/mnt", filepath.Base(filepath.Dir(os.Args[0])), filepath.Base(os.Args[0]))}
+	var flags []string
 	for _, c := range durableCases {
 		file := filepath.Join(dir, c.name)
 		lab.Output(t, "", "/sbin/mke2fs", "-q", "-t", "ext4", "-E", "lazy_itable_init=0", file, "8M")
@@ -82,22 +68,5 @@ func writeDurableFiles(g *lab.Guest) string {
 func wantDurableFiles(g *lab.Guest, before string) {
 	if difference, err := g.Try(mountDurable() + listFiles + " | diff <(echo " + lab.Quote(before) + ") -"); err != nil {
 		g.T.Errorf("the power loss changed Tarn's files: %v\n%s", err, difference)
-	}
-}
-
-type plainRunner struct{}
-
-func (plainRunner) Run(ctx context.Context, c run.Cmd) ([]byte, error) {
-	return exec.CommandContext(ctx, c.Tool, c.Args...).Output()
-}
-
-// TestStartSidecarsInGuest runs the last step of `tarn join`. The earlier steps need a cluster.
-func TestStartSidecarsInGuest(t *testing.T) {
-	dir := os.Getenv(sidecarVariable)
-	if dir == "" {
-		t.Skip("TestVolatileDisks runs this test in a guest")
-	}
-	if err := join.Start(t.Context(), plainRunner{}, dir); err != nil {
-		t.Fatal(err)
 	}
 }

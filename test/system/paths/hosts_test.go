@@ -17,7 +17,7 @@ func TestMultipathInAMigration(t *testing.T) {
 	c := lab.NewReplicaCluster(t)
 	l := &links{&c.Cluster}
 	c.PlayScenarios(func() {
-		c.PrepareHosts()
+		c.PrepareHosts("bin/tarn")
 		for _, g := range c.Guests() {
 			addSecondLink(g, c.AddressOf(g))
 		}

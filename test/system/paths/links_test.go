@@ -50,12 +50,14 @@ func addSecondLink(g *lab.Guest, firstAddress string) {
 	g.Sh("cd /sys/class/net; ip address add " + onSecondLink(firstAddress) + "/24 dev e*")
 }
 
-func serveOnBothLinks(g *lab.Guest) {
-	addSecondLink(g, lab.StorageAddress)
-	pool := "multipath: true, addresses: [192.0.2.1, 198.51.100.1, 192.0.2.3, 198.51.100.3]"
-	g.Write(lab.ConfigFile, "mode: controller", lab.DirectorySetting, realdaemon.SettingsFor("nvme"), "pools:",
-		"- {name: tank, parent: tank/csi, "+pool+"}", "- {name: left, parent: left/csi, nvmePort: 4421, "+pool+"}")
-	lab.StartDaemon(g)
+func (l *links) serve(g *lab.Guest, flags ...string) {
+	pool := func(address string) string {
+		return "multipath: true, addresses: [" + address + ", " + onSecondLink(address) + "]"
+	}
+	g.Write(lab.ConfigFile, "mode: controller", realdaemon.SettingsFor("nvme"), "hosts:",
+		fmt.Sprintf("- {name: %s, address: %s, pools: [{name: tank, %s}, {name: left, nvmePort: 4421, %[3]s}]}", l.Storage.Name, lab.StorageAddress, pool(lab.StorageAddress)),
+		fmt.Sprintf("- {name: %s, address: %s, pools: [{name: tank, %s}]}", l.Standby.Name, lab.SecondAddress, pool(lab.SecondAddress)))
+	lab.StartDaemon(g, flags...)
 }
 
 func (l *links) setUp() {
@@ -63,9 +65,15 @@ func (l *links) setUp() {
 	for _, g := range l.Guests() {
 		g.Flags = append(g.Flags, "--coarse-time")
 	}
-	l.BootAll(l.Storage, l.Node)
+	l.BootAll(l.Guests()...)
 	l.PrepareFirstHost()
-	serveOnBothLinks(l.Storage)
+	lab.PrepareHost(l.Standby)
+	l.Enlist("bin/tarn", l.Node)
+	addSecondLink(l.Storage, lab.StorageAddress)
+	l.serve(l.Storage)
+	l.serve(l.Standby)
+	l.AwaitGap(false)
+	l.Standby.Kill()
 	l.PrepareNode()
 	addSecondLink(l.Node, lab.NodeAddress)
 	l.Node.Sh("hack/vm/services start multipath")
@@ -214,9 +222,7 @@ func (l *links) moveToOtherLinks() {
 	l.Identity = l.MountsAndDisks()
 	l.Standby.Boot()
 	lab.PrepareHost(l.Standby)
-	l.Standby.Write(lab.ConfigFile, "mode: controller", lab.DirectorySetting, realdaemon.SettingsFor("nvme"), "hostName: b",
-		"hosts: [{name: b, address: 192.0.2.3, pools: [{name: tank, multipath: true, addresses: [192.0.2.3, 198.51.100.3]}]}]")
-	lab.StartDaemon(l.Standby, "--reconcile-interval", "20s")
+	l.serve(l.Standby, "--reconcile-interval", "20s")
 	l.Soon(l.Standby, "bin/tarn directory | grep node-1")
 	l.underFio(l.Volumes, func() {
 		l.Drain()

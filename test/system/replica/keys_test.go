@@ -24,15 +24,16 @@ func TestReceiverKeys(t *testing.T) {
 
 func (c keyedHosts) setUp() {
 	c.BootAll(c.First, c.Second)
-	c.EquipHosts()
+	c.StandbyHost = c.Second
+	c.EquipHosts("bin/tarn", c.First)
 	for _, g := range []*lab.Guest{c.Second, c.First} {
-		c.Configure(g, fmt.Sprintf("replication: {hosts: [%s, %s], standby: {host: %[2]s, interval: 1h}}", lab.StorageAddress, lab.SecondAddress))
 		g.Sh("sed -i 's/name: tank,/& chap: secrets,/' " + lab.ConfigFile)
 		lab.StartDaemon(g)
 	}
 	lab.WaitReady(c.T, c.First, "")
 	c.First.Sh("mkdir /run/node")
-	c.First.Start(strings.Fields("bin/tarn serve --config /dev/null --protocols nfs --endpoint " + nodeEndpoint + " --node-address " + lab.StorageAddress + " " + lab.FollowingNode)...)
+	c.First.Write("/run/node.yaml", c.HostList())
+	c.First.Start(strings.Fields("bin/tarn serve --protocols nfs --endpoint " + nodeEndpoint + " --node-address " + lab.StorageAddress + " " + lab.DirectNode + " --config /run/node.yaml")...)
 	lab.WaitReady(c.T, c.First, nodeEndpoint)
 }
 

@@ -38,11 +38,9 @@ func (c *localPods) setUp() {
 	c.NodeID = "node-1@" + lab.StorageAddress
 	c.AdaptNames("shop/data", "tank/pvc-1", "storage-1", "node-1")
 	c.BootAll(c.First, c.Second)
-	c.EquipHosts()
+	c.StandbyHost = c.Second
+	c.EquipHosts(lab.ReleasedTarn, nil)
 	c.First.Sh("hack/vm/services start iscsi; mkdir /run/node")
-	for _, g := range []*lab.Guest{c.Second, c.First} {
-		c.Configure(g, fmt.Sprintf("replication: {hosts: [%s, %s], standby: {host: %[2]s, interval: 1h}}", lab.StorageAddress, lab.SecondAddress))
-	}
 	lab.StartDaemon(c.Second)
 	lab.StartProgram(c.First, lab.ReleasedTarn)
 	lab.WaitReady(c.T, c.First, "")

@@ -30,8 +30,7 @@ func TestMigrate(t *testing.T) {
 
 // setUp lets the released version create and stage the volumes, and then upgrades all machines.
 func (c *migrations) setUp() {
-	c.PrepareHosts()
-	c.Configure(c.First)
+	c.PrepareHosts(lab.ReleasedTarn)
 	flags := lab.FollowingNode
 	if lab.DiskProtocol == "nvme" {
 		flags += " --protocols " + realdaemon.AllProtocols
@@ -43,7 +42,7 @@ func (c *migrations) setUp() {
 	lab.StartProgram(c.Node, lab.ReleasedTarn, strings.Fields(flags)...)
 	lab.WaitReady(c.T, c.First, "")
 	c.UseCopiedVolumes()
-	c.Restart(c.First, c.SharedPageLines("replication", 0)...)
+	c.Restart(c.First)
 	c.RestartNode(lab.FollowingNode)
 	lab.WaitReady(c.T, c.First, "")
 }
@@ -51,7 +50,8 @@ func (c *migrations) setUp() {
 func (c *migrations) obstacles() {
 	c.RestartNode(lab.DirectNode)
 	direct := c.Use(c.Storage, "tank", "direct", "nfs")
-	c.RestartNode(strings.TrimSuffix(lab.FollowingNode, " --directory-server "+lab.SecondAddress))
+	c.Node.Write("/run/one-host.yaml", c.HostList()[:strings.LastIndex(c.HostList(), "\n")])
+	c.RestartNode(lab.DirectNode + " --config /run/one-host.yaml")
 	c.Storage.Sh("zfs create tank/csi/foreign")
 	c.Refuses(c.Storage, c.Migration()+" --dry-run", "tank/direct", "do not know the target: node-1", "tank/csi/foreign")
 	c.Storage.Sh("zfs destroy tank/csi/foreign")

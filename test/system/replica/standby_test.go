@@ -5,7 +5,6 @@ package replica
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/tarn-csi/tarn/test/lab"
@@ -15,24 +14,19 @@ import (
 const repairPage = "docs/standby-repair.md"
 
 // repairs is two hosts that follow repairPage. Their node stays off.
-type repairs struct {
-	*lab.ReplicaCluster
-	// configuration is the complete example of docs/shared-certificates.md.
-	configuration string
-}
+type repairs struct{ *lab.ReplicaCluster }
 
 // TestStandby runs scenarios that build on each other.
 func TestStandby(t *testing.T) {
-	c := &repairs{ReplicaCluster: lab.NewReplicaCluster(t)}
-	c.configuration = strings.Join(c.SharedPageLines("replication", 1), "\n")
+	c := &repairs{lab.NewReplicaCluster(t)}
+	c.StandbyHost = c.Second
 	text, err := os.ReadFile(filepath.Join(c.Node.Tree, repairPage))
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.PlayScenarios(func() {
 		c.BootAll(c.First, c.Second)
-		c.EquipHosts()
-		c.OnEach("cp -r /mnt/setup/certs /var/lib/tarn", c.First, c.Second)
+		c.EquipHosts(lab.ReleasedTarn, nil)
 		c.Page = markdown.Parse(string(text))
 	},
 		lab.NewScenario("Upgrade", c.upgrade),
@@ -46,7 +40,8 @@ func TestStandby(t *testing.T) {
 
 // serve starts a version of Tarn on a ZFS pool.
 func (c *repairs) serve(g *lab.Guest, program, zpool string) {
-	g.Sh("echo " + lab.Quote(strings.Replace(c.configuration, "tank/csi", zpool+"/csi", 1)) + " >/etc/tarn/tarn.yaml")
+	c.Configure(g)
+	g.Sh("sed -i 's|" + c.ZpoolOf(g) + "/csi|" + zpool + "/csi|' " + lab.ConfigFile)
 	lab.StartProgram(g, program)
 }
 

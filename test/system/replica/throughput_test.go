@@ -15,7 +15,8 @@ const sampleMiB, samples = 384, 3
 // throughput compares the pauses of migrations, and then the first copies of volumes with `zfs send` through ssh.
 func (c *migrations) throughput() {
 	c.comparePauses()
-	c.Restart(c.Storage, "replication: {standby: {interval: 1h, host: "+c.AddressOf(c.Standby)+"}}")
+	c.StandbyHost = c.Standby
+	c.Restart(c.Storage)
 	lab.WaitReady(c.T, c.Storage, "")
 	c.OnEach("/mnt/openssh/openssh", c.First, c.Second)
 	c.Standby.Sh("ssh-keygen -q -t ed25519 -N '' -f /mnt/setup/ssh; sync; /usr/sbin/sshd -f /dev/null -h /mnt/setup/ssh -o StrictModes=no -o AuthorizedKeysFile=/mnt/setup/ssh.pub")

@@ -21,14 +21,16 @@ type routedPair struct{ *lab.FailoverCluster }
 // the hosts, and the pool second stays on the second host.
 func TestRouterWithTwoHosts(t *testing.T) {
 	c := &routedHosts{lab.NewReplicaCluster(t)}
-	c.IsRouted = true
+	c.HasSecondPool = true
 	c.PlayScenarios(func() {
-		c.PrepareHosts()
+		c.PrepareHosts("bin/tarn")
 		c.Second.Sh("zfs create vault/second")
 		lab.StartDaemon(c.First)
 		lab.StartDaemon(c.Second)
 		c.PrepareNode()
-		c.StartRouter("{name: second, hosts: [" + lab.SecondAddress + "]}")
+		c.ServeRouter(c.Node, c.First)
+		c.First.Router, c.Second.Router = c.Node, c.Node
+		c.StartNode(lab.FollowingNode)
 	},
 		lab.NewScenario("Sanity", c.sanity),
 		lab.NewScenario("Trash", c.trash),
@@ -50,7 +52,7 @@ func TestRouterWithAPair(t *testing.T) {
 	c.Node.Flags = append(c.Node.Flags, "--disk", c.DiskFile(c.Node, 0)+":2G")
 	c.WriteRoot(c.Node, "corosync.service pacemaker.service drbd.service")
 	c.PlayScenarios(func() {
-		c.SetUpWithSharedCertificates()
+		c.Install()
 		c.migrateFromNode()
 		c.joinRouter()
 	},
@@ -106,41 +108,35 @@ func (c *routedPair) routerShowsTheWitness() {
 	c.Eventually(c.Node, get+` | grep 'class="badge' | tee /dev/stderr | grep '>healthy<'`)
 }
 
-// migrateFromNode starts the writers on a pool of the node, and migrates that pool to the pair.
+// migrateFromNode starts the writers on a pool of the node, adds the pair to the node's list of hosts, and migrates the pool there.
 func (c *routedPair) migrateFromNode() {
-	const all = "[" + lab.StorageAddress + ", " + lab.SecondAddress + ", " + lab.NodeAddress + "]"
-	const replication = "replication: {hosts: " + all + "}"
-	c.OnEach("echo "+lab.Quote(replication)+" >>/etc/tarn/tarn.yaml; systemctl restart tarn", c.First, c.Second)
-	c.First.Sh("cp -r /var/lib/tarn/certs/{host,router} /mnt/setup/certs; cp /var/lib/tarn/master.key /mnt/setup; sync")
-	c.Node.Sh(`install -m 600 /mnt/setup/master.key /var/lib/tarn; install -m 600 /mnt/setup/kms.keys /etc/tarn
-modprobe -a zfs iscsi_target_mod target_core_iblock; systemctl start tarn-kms nfs-server
-zpool create -m /old tank /dev/disk/by-id/virtio-disk0; zfs create tank/csi
-echo >/run/single.yaml ` + lab.Quote(replication+`
-nodeName: node-1
-kms: [{name: local, endpoint: /run/tarn/kms.sock, timeout: 30s}]
-directory: {address: "9806", servers: `+all+`, certDir: /mnt/setup/certs/host}
-pools: [{name: tank, parent: tank/csi, addresses: [`+lab.NodeAddress+`]}]`))
-	c.StartNode("--config /run/single.yaml --directory-server " + lab.NodeAddress)
+	single := []string{"nodeName: node-1", lab.KMSSetting, "hosts:", "  - {name: " + c.Node.Name + ", address: " + lab.NodeAddress + ", pools: [{name: tank}]}"}
+	c.Node.Write(lab.ConfigFile, single...)
+	c.Node.Sh(lab.StartKMS + "modprobe zfs; zpool create -m /old tank /dev/disk/by-id/virtio-disk0; zfs create tank/csi; tarn init --yes")
 	lab.WaitReady(c.T, c.Node, "")
+	c.StartWriterProgram()
 	for _, kind := range []string{"ext4", "nfs"} {
 		c.Volumes = append(c.Volumes, c.Use(c.Node, "tank", kind, kind))
 	}
 	c.Identity = c.MountsAndDisks()
-	c.RestartNode("--config /run/single.yaml")
+	_, pair, _ := strings.Cut(c.HostList(), "hosts:")
+	c.Node.Write(lab.ConfigFile, append(single, pair)...)
+	c.Node.Sh("systemctl enable --now corosync-qnetd; systemctl restart tarn")
 	lab.WaitReady(c.T, c.Node, "")
+	for _, g := range []*lab.Guest{c.First, c.Second} {
+		g.Write(lab.ConfigFile, lab.HTTPSetting)
+		c.Enter(c.Node, "tarn machines invite "+g.Name+" | ssh "+g.Name+" tarn join")
+		c.Enter(g, "tarn ha setup")
+	}
 	c.Settle(c.First)
-	c.T.Log(c.Node.Sh("tarn pool migrate tank --config /run/single.yaml --to " + c.AddressOf(c.Storage) + " 2>&1 | tee /dev/stderr"))
+	c.T.Log(c.Node.Sh("tarn pool migrate tank --to " + c.Storage.Name + " 2>&1 | tee /dev/stderr"))
 	c.Undisturbed()
-	lab.StopDaemon(c.Node, "TERM")
-	c.Node.Sh("zpool destroy tank")
 	c.Storage.Sh("tarn pool forget tank")
 }
 
 func (c *routedPair) joinRouter() {
-	for _, g := range []*lab.Guest{c.Storage, c.Standby} {
-		c.T.Log(g.Sh(lab.JoinReleasedRouter))
-	}
-	c.StartRouter()
+	c.ServeRouter(c.Node, c.Node)
+	c.First.Router, c.Second.Router = c.Node, c.Node
 	c.Volumes = append(c.Volumes, c.Use(c.Storage, "tank", "encrypted", "encrypted"))
 	c.Identity = c.MountsAndDisks()
 	c.Settle(c.First)

@@ -8,14 +8,16 @@
 {{- $own := dig "pools" .Values.pools $controller }}
 {{- $pools := list }}
 {{- $routed := .Values.router.enabled }}
-{{- if $routed }}{{ include "tarn.router.check" . }}{{ end }}
-{{- if and (include "tarn.sidecars.ownAccount" .Values) (eq .Values.chap.secretsNamespace .Release.Namespace) }}
+{{- if and $routed (not (or .Values.router.nodeNames (include "tarn.isProtected" .Values.router.nodeSelector))) }}
+  {{- fail "router.nodeSelector has only labels that any node can set on itself to obtain the router's certificate: add node-restriction.kubernetes.io/tarn-router, or set router.nodeNames" }}
+{{- end }}
+{{- if eq .Values.chap.secretsNamespace .Release.Namespace }}
   {{- fail (printf "chap.secretsNamespace is %q, where the sidecars could read Tarn's keys: move the Secrets of `chap: secrets` to another namespace" .Release.Namespace) }}
 {{- end }}
 {{- include "tarn.checkDaemons" (list . $node $controller) }}
-{{- if or $routed .Values.controller.enabled }}{{ range ternary .Values.router.pools $own $routed }}{{ $pools = append $pools .name }}{{ end }}{{ end }}
+{{- range include "tarn.hosts.copies" .Values.hosts | fromJsonArray | default $own }}{{ $pools = append $pools .name | uniq }}{{ end }}
 {{- range get $controller "retiredPools" | default list }}
-  {{- if has (lower .) $pools }}{{ fail (printf "retiredPools has %q, which is also in %s: remove one of the entries" . (ternary (ternary "router.pools" "pools" $routed) "hosts" (empty $.Values.hosts))) }}{{ end }}
+  {{- if has (lower .) $pools }}{{ fail (printf "retiredPools has %q, which is also in %s: remove one of the entries" . (ternary "hosts" "pools" $routed)) }}{{ end }}
 {{- end }}
 {{- include "tarn.backup.check" (list .Values $controller (and .Values.controller.enabled (eq (len $pools) (len $own)))) }}
 {{- $kms := ternary (list "local") list .Values.kmsProvider.enabled }}
@@ -27,7 +29,7 @@
       {{- fail (printf "storageClasses[%d].parameters.pool is %q; it must be one of %s" $i $pool (join ", " $pools)) }}
     {{- end }}
     {{- if include "tarn.parameter" (list $class "poolSelector") }}
-      {{- if not $routed }}{{ fail (printf "the class %s has poolSelector, which needs a router: set hosts or router.enabled, or use pool" $class.name) }}{{ end }}
+      {{- if not $routed }}{{ fail (printf "the class %s has poolSelector, which needs a router: set hosts, or use pool" $class.name) }}{{ end }}
       {{- if $pool }}{{ fail (printf "the class %s has both pool and poolSelector: remove one" $class.name) }}{{ end }}
     {{- end }}
   {{- end }}
@@ -97,18 +99,12 @@
 {{- $values := (first .).Values }}
 {{- $node := index . 1 }}
 {{- $running := dict "nodeConfig" $node }}
-{{- if $values.controller.enabled }}
-  {{- $_ := set $running "controllerConfig" (last .) }}
-  {{- include "tarn.checkController" (list $values (last .)) }}
-{{- else if not (or $values.hosts $node.portalHints (get $node "localOnly") (get $node "nodeAddresses") (get $node "pools") (dig "directory" "servers" "" $node)
-                    (dig "directory" "pools" "" $node) (include "tarn.extraEnv" (list $values "node") | regexMatch `TARN_((NODE_)?ADDRESS|DIRECTORY_SERVER)`)) }}
-  {{- fail "controller.enabled is false, so the nodes need the storage host's address: set hosts or portalHints" }}
-{{- end }}
+{{- if $values.controller.enabled }}{{ $_ := set $running "controllerConfig" (last .) }}{{ end }}
 {{- if $values.router.enabled }}
   {{- $router := include "tarn.router.config" (first .) | fromYaml }}
   {{- $_ := set $running "routerConfig" $router }}
   {{- include "tarn.checkConfig" $router }}
-  {{- if get $router "pools" }}{{ fail "routerConfig.pools is set, but a router has no pools of its own: use hosts or router.pools" }}{{ end }}
+  {{- if get $router "pools" }}{{ fail "routerConfig.pools is set, but a router has no pools of its own: use hosts" }}{{ end }}
 {{- end }}
 {{- range $key, $config := $running }}
   {{- $bandwidth := dig "replication" "bandwidthBytes" 0 . | int64 }}
@@ -124,34 +120,16 @@
 {{- include "tarn.checkPorts" $values }}
 {{- end }}
 
-{{/* tarn.checkController takes .Values and the controller's configuration. */}}
-{{- define "tarn.checkController" -}}
-{{- $values := first . }}
-{{- $config := last . }}
-{{- if not (or $values.directory.servers $values.router.enabled (dig "directory" "address" "" $config)) }}
-  {{- if or (dig "replication" "hosts" "" $config) (dig "replication" "standby" "host" "" $config) }}
-    {{- fail "controllerConfig.replication needs the directory, through which nodes find the active copy: use hosts, or set directory.servers" }}
-  {{- else if dig "router" "port" 0 $config }}
-    {{- fail "controllerConfig.router.port needs the directory: use hosts or router.enabled, with ports.router" }}
-  {{- end }}
-{{- end }}
-{{- $names := list }}
-{{- range dig "pools" list $config }}{{ $names = append $names .name }}{{ end }}
-{{- range dig "replication" "standby" "pools" list $config }}
-  {{- if not (has (lower .) $names) }}{{ fail (printf "controllerConfig.replication.standby.pools has %q; it must be one of %s" . (join ", " $names)) }}{{ end }}
-{{- end }}
-{{- end }}
-
 {{/* tarn.checkPorts takes .Values. It refuses a port on which one pod would listen twice. */}}
 {{- define "tarn.checkPorts" -}}
 {{- $metrics := .metrics.enabled }}
 {{- $routed := .router.enabled }}
-{{- $keys := or .hosts (include "tarn.hasDisks" .protocols) }}
+{{- $keys := include "tarn.hasDisks" .protocols }}
 {{- $pods := list (dict "node" true "registrar" true "nodeMetrics" $metrics) }}
-{{- if $routed }}{{ $pods = append $pods (dict "routerProbe" true "keyService" $keys "routerMetrics" $metrics) }}{{ end }}
+{{- if $routed }}{{ $pods = append $pods (dict "routerProbe" true "keyService" true "routerMetrics" $metrics) }}{{ end }}
 {{- if .controller.enabled }}
   {{- $pods = append $pods (dict "controller" (not $routed) "keyService" (and $keys (not $routed)) "router" $routed
-                                 "directory" (or $routed .directory.servers) "controllerMetrics" $metrics) }}
+                                 "directory" $routed "controllerMetrics" $metrics) }}
 {{- end }}
 {{- range $pods }}
   {{- $taken := dict }}
@@ -172,7 +150,7 @@ address. A host outside the cluster can be in another network, unless one of the
 {{- define "tarn.checkNodeNetworks" -}}
 {{- $values := . }}
 {{- $networks := dig "nodeNetworks" $values.nodeNetworks $values.controllerConfig }}
-{{- $servesNodes := and (or $values.hosts (and $values.controller.enabled $values.pools)) (not (get $values.controllerConfig "localOnly")) }}
+{{- $servesNodes := and (or $values.hosts $values.pools) (not (get $values.controllerConfig "localOnly")) }}
 {{- if and $servesNodes (not $networks) }}
   {{- fail "a node could claim any address, and so open its volumes to any machine: set nodeNetworks to the network of your nodes, such as 192.0.2.0/24" }}
 {{- end }}
@@ -185,7 +163,7 @@ address. A host outside the cluster can be in another network, unless one of the
     {{- $isInside := false }}
     {{- range .addresses }}{{ if include "tarn.isInNetworks" (list . $networks) }}{{ $isInside = true }}{{ end }}{{ end }}
     {{- $address := first .addresses }}
-    {{- $isInCluster := ternary (dig "host" "inCluster" false .) $values.controller.enabled (hasKey . "host") }}
+    {{- $isInCluster := or (not (hasKey . "host")) (dig "host" "inCluster" false .) }}
     {{- $hasExample := or (has $example $networks) (include "tarn.isInNetworks" (list $address (list $example))) }}
     {{- if and (not $isInside) (or $isInCluster $hasExample) }}
       {{- fail (printf "the pool %s has the address %s, which is outside nodeNetworks (%s), so nodes in its network cannot use any volume: correct one of them, or add %s/%d to nodeNetworks" .name $address (join ", " $networks) $address (ternary 128 32 (contains ":" $address))) }}

@@ -162,26 +162,10 @@ gives the owner rwx, and that reading wins. Other numbers need quotes, and so do
 
 {{- define "tarn.form.source" }}{{ include (ternary "tarn.form.network" "tarn.form.address" (contains "/" .value)) . }}{{ end }}
 
-{{/* tarn.form.directoryAddress reads a port, an address, or both. */}}
-{{- define "tarn.form.directoryAddress" -}}
-{{- $text := regexReplaceAll `^\d+$` (lower .value) ":${0}" }}
-{{- $host := include "tarn.directory.host" $text }}
-{{- if not (or (has $host (list "" "localhost")) (include "tarn.addressBits" $host)) }}{{ include "tarn.refuse" . }}{{ end }}
-{{- with include "tarn.directory.port" $text }}{{ include "tarn.checkRange" (list $ (float64 .)) }}{{ end }}
-{{- end }}
-
 {{- define "tarn.form.listener" -}}
 {{- $host := regexReplaceAll `^\[|(%.+)?\]?:?\d+$` (lower .value) "" }}
 {{- $literal := or (has $host (list "" "localhost")) (include "tarn.addressBits" $host) }}
 {{- if not (and $literal (regexMatch `^((\[.*\]|[^:\[\]]*):)?\d+$` .value) (le (regexFind `\d+$` .value | atoi) 65535)) }}{{ include "tarn.refuse" . }}{{ end }}
-{{- end }}
-
-{{/* tarn.form.server reads an address or a host name, with an optional port. */}}
-{{- define "tarn.form.server" -}}
-{{- $host := include "tarn.directory.host" .value }}
-{{- $isName := and (regexMatch `(?i)^([a-z0-9]([a-z0-9-]*[a-z0-9])?(\.|$))+$` $host) (regexMatch `[^\d.]` $host) }}
-{{- if not $isName }}{{ include "tarn.form.address" (set (omit . "value") "value" $host) }}{{ end }}
-{{- with include "tarn.directory.port" .value }}{{ include "tarn.checkRange" (list $ (float64 .)) }}{{ end }}
 {{- end }}
 
 {{/* tarn.form.poolSelector reads "*", or terms whose keys and values match the rule's `label`. */}}

@@ -75,21 +75,19 @@ runDir: /run/tarn{{ . }}
 {{- with include "tarn.backup.config" .Values.backup }}{{ $_ := set $config "backup" (fromYaml .) }}{{ end }}
 {{- with get .Values "retiredPools" }}{{ $_ := set $config "retiredPools" . }}{{ end }}
 {{- with .Values.nodeNetworks }}{{ $_ := set $config "nodeNetworks" . }}{{ end }}
-{{- toYaml (mergeOverwrite $config (fromYaml (include "tarn.apart" .)) (fromYaml (include "tarn.directory.config" .)) .Values.controllerConfig) }}
+{{- toYaml (mergeOverwrite $config (fromYaml (include "tarn.apart" .)) .Values.controllerConfig) }}
 {{- end }}
 
 {{- define "tarn.nodeConfig" -}}
 {{- $hints := .Values.portalHints }}
 {{- if not (or $hints .Values.hosts) }}{{ range .Values.pools }}{{ $hints = concat $hints .addresses }}{{ end }}{{ end }}
 {{- $config := dict "protocols" .Values.protocols "portalHints" (uniq $hints) }}
-{{- $config = mergeOverwrite $config (fromYaml (include "tarn.apart" .)) (fromYaml (include "tarn.directory.config" .)) }}
+{{- $config = mergeOverwrite $config (fromYaml (include "tarn.apart" .)) }}
 {{- if .Values.hosts }}
   {{- $config = merge (include "tarn.hosts.config" .Values | fromYaml) $config }}
   {{- if not $hints }}{{ $_ := unset $config "portalHints" }}{{ end }}
-{{- else if .Values.router.enabled }}
-  {{- include "tarn.router.nodeConfig" (list . $config) }}
 {{- end }}
-{{- if and .Values.router.enabled (include "tarn.router.hasZones" .Values.router.pools) }}{{ $_ := set $config "zoneFromLabel" true }}{{ end }}
+{{- if include "tarn.router.hasZones" .Values.hosts }}{{ $_ := set $config "zoneFromLabel" true }}{{ end }}
 {{- $config = mergeOverwrite $config .Values.nodeConfig }}
 {{- /* csi-provisioner deletes each CSIStorageCapacity object that has no topology. Every node already has this label. */}}
 {{- if and .Values.csiDriver.storageCapacity (not (or (get $config "topology") (get $config "zoneFromLabel"))) }}

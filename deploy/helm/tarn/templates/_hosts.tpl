@@ -1,6 +1,6 @@
 {{/*
-tarn.hosts.complete takes the root and the rules. It replaces the values that `hosts` supersedes, so that the other templates need
-only one form. The configuration files get only the list, from which the program derives the same settings.
+tarn.hosts.complete takes the root, the result of tarn.replaced.read and the rules. It sets the values that `hosts` supersedes, so that
+the other templates need only one form. The configuration files get only the list, from which the program derives its settings.
 */}}
 {{- define "tarn.hosts.complete" -}}
 {{- $root := first . }}
@@ -25,18 +25,17 @@ only one form. The configuration files get only the list, from which the program
 {{- end }}
 {{- include "tarn.hosts.checkMachines" $values.hosts }}
 {{- include "tarn.hosts.checkCopies" $copies }}
-{{- if not (hasKey (include "tarn.installedConfig" (list $root "router") | fromYaml) "hosts") }}{{ include "tarn.switch.check" $values }}{{ end }}
-{{- include "tarn.switch.dropOldValues" (list $values (last .).superseded) }}
-{{- if and $inCluster (not (or $values.router.enabled $values.router.nodeNames)) }}
+{{- if not (or (index . 1) (hasKey (include "tarn.installedConfig" (list $root "router") | fromYaml) "hosts")) }}{{ include "tarn.switch.check" $values }}{{ end }}
+{{- include "tarn.warnIfSet" (list $values (last .).superseded "hosts replaces it") }}
+{{- include "tarn.unsetValues" (list $values (last .).superseded) }}
+{{- /* A user's router.enabled has one effect left: the label then selects the routers' nodes. */}}
+{{- if and $inCluster (not (or (get $values.router "enabled") $values.router.nodeNames)) }}
   {{- $_ := set $values.router "nodeNames" $inCluster }}
   {{- $_ := set $values.router "tolerations" (concat $values.router.tolerations $values.controller.tolerations) }}
 {{- end }}
 {{- $_ := set $values "pools" (values $own) }}
-{{- $_ := set $values.directory "servers" list }}
 {{- $_ := set $values.controller "enabled" (not (empty $inCluster)) }}
 {{- $_ := set $values.controller "nodeNames" $inCluster }}
-{{- $_ := set $values.router "enabled" true }}
-{{- $_ := set $values.router "pools" (include "tarn.hosts.routedPools" $values.hosts | fromJsonArray) }}
 {{- end }}
 
 {{/* tarn.hosts.copies takes hosts. It prints each pool of each host as JSON, with its defaults and with the host in `host`. */}}
@@ -54,24 +53,9 @@ only one form. The configuration files get only the list, from which the program
 {{- toJson $copies }}
 {{- end }}
 
-{{/* tarn.hosts.routedPools takes hosts, and prints them as JSON in the form of router.pools. */}}
-{{- define "tarn.hosts.routedPools" -}}
-{{- $pools := list }}
-{{- $byName := dict }}
-{{- range include "tarn.hosts.copies" . | fromJsonArray }}
-  {{- if not (hasKey $byName .name) }}
-    {{- $pools = append $pools (dict "hosts" list) }}
-    {{- $_ := set $byName .name (last $pools) }}
-  {{- end }}
-  {{- $pool := mergeOverwrite (merge (get $byName .name) (pick . "name" "zone" "cordoned")) (pick . "labels") }}
-  {{- $_ := set $pool "hosts" (append $pool.hosts .host.address) }}
-{{- end }}
-{{- toJson $pools }}
-{{- end }}
-
 {{/* tarn.hosts.config takes .Values, and prints the settings that all configuration files share. */}}
 {{- define "tarn.hosts.config" -}}
-{{- $config := pick . "hosts" "sharedCertificates" }}
+{{- $config := pick . "hosts" }}
 {{- with dig "nodeNetworks" .nodeNetworks .controllerConfig }}{{ $_ := set $config "nodeNetworks" . }}{{ end }}
 {{- toYaml $config }}
 {{- end }}

@@ -27,8 +27,8 @@ The template replaces such a list of hosts with controller.nodeName and pools.
       {{- $pools = append $pools (dict "name" .name "parent" (get . "parent" | default (print .name "/csi"))) }}
     {{- end }}
     {{- with $needAddress }}{{ fail (printf "hosts: %s has no address, so it cannot use %s: remove that, or set its address and inCluster" $host.name (sortAlpha . | first)) }}{{ end }}
-    {{- if or $values.pools $values.controller.nodeNames (not $values.controller.enabled) (dig "router" "enabled" false (pick $values "router")) }}
-      {{- fail "hosts describes the single machine, so pools, controller.nodeName, controller.enabled and router.enabled contradict it: remove them, also from an installed release with --set pools=null,controller.nodeName=null" }}
+    {{- if or $values.pools $values.controller.nodeNames }}
+      {{- fail "hosts describes the single machine, so pools and controller.nodeName contradict it: remove them, also from an installed release with --set pools=null,controller.nodeName=null" }}
     {{- end }}
     {{- range $pools }}
       {{- include "tarn.read" (dict "key" (printf "hosts: %s: the parent of %s" $host.name .name) "value" .parent "rule" (last $).config.keys.pools.item.keys.parent) }}

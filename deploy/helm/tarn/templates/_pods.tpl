@@ -1,9 +1,7 @@
 {{/* tarn.completeValues restores the defaults that Helm removes if a values file has their key without a value. */}}
 {{- define "tarn.completeValues" -}}
 {{- $_ := merge .Values.ports (dict "controllerMetrics" 19804 "nodeMetrics" 19805 "keyService" 19806 "directory" 9806 "router" 9802 "routerMetrics" 19802 "routerProbe" 19803) }}
-{{- $directory := dict "servers" list "hostSecret" "tarn-directory-host" "nodeSecret" "tarn-directory-node" }}
-{{- $_ := set .Values "directory" (merge (get .Values "directory" | default dict) $directory) }}
-{{- range $key, $value := dict "hosts" list "pools" list "sharedCertificates" true "controllerConfig" dict "nodeConfig" dict "warnings" list }}
+{{- range $key, $value := dict "hosts" list "pools" list "controllerConfig" dict "nodeConfig" dict "warnings" list }}
   {{- if not (hasKey $.Values $key) }}{{ $_ := set $.Values $key $value }}{{ end }}
 {{- end }}
 {{- $_ := set .Values.controller "nodeNames" (get .Values.controller "nodeName" | list | compact) }}

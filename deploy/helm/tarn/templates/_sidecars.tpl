@@ -5,15 +5,15 @@
 tarn-{{ ternary "router" "controller" .Values.router.enabled }}{{ .Values.nameSuffix }}
 {{- end }}
 
-{{/* tarn.sidecars.ownAccount takes .Values. It prints the name of the account that only the sidecars use, or nothing if they run in no pod. */}}
+{{/* tarn.sidecars.ownAccount takes .Values. It prints the name of the account that only the sidecars use. */}}
 {{- define "tarn.sidecars.ownAccount" -}}
-{{ if or .router.enabled .controller.enabled }}tarn-sidecars{{ .nameSuffix }}{{ end }}
+tarn-sidecars{{ .nameSuffix }}
 {{- end }}
 
 {{/* tarn.sidecars.subjects renders the subjects of a role that the sidecars need. */}}
 {{- define "tarn.sidecars.subjects" -}}
 subjects:
-{{- range compact (list (include "tarn.sidecars.account" .) (include "tarn.sidecars.ownAccount" .Values)) }}
+{{- range list (include "tarn.sidecars.account" .) (include "tarn.sidecars.ownAccount" .Values) }}
 - kind: ServiceAccount
   name: {{ . }}
   namespace: {{ $.Release.Namespace | quote }}

@@ -12,10 +12,14 @@
   {{- include "tarn.local.relaxRules" (list .Values $rules) }}
   {{- include "tarn.read" (dict "key" "" "value" .Values "rule" $rules.values) }}
   {{- include "tarn.completeValues" . }}
-  {{- include "tarn.local.readSingleHost" (list .Values $rules) }}
-  {{- include "tarn.local.checkGrowth" . }}
   {{- include "tarn.router.complete" . }}
-  {{- if .Values.hosts }}{{ include "tarn.hosts.complete" (list . $rules) }}{{ end }}
+  {{- include "tarn.local.readSingleHost" (list .Values $rules) }}
+  {{- $hasSwitched := include "tarn.replaced.read" (list . $rules) }}
+  {{- if .Release.IsUpgrade }}{{ include "tarn.replaced.checkCluster" . }}{{ end }}
+  {{- include "tarn.local.checkGrowth" . }}
+  {{- $_ := set .Values.controller "enabled" true }}
+  {{- if .Values.hosts }}{{ include "tarn.hosts.complete" (list . $hasSwitched $rules) }}{{ end }}
+  {{- $_ := set .Values.router "enabled" (not (empty .Values.hosts)) }}
   {{- include "tarn.backup.complete" . }}
   {{- include "tarn.kms.complete" . }}
   {{- include "tarn.classes.complete" (list . $rules.parameters) }}
@@ -60,6 +64,22 @@
 {{/* tarn.text prints a scalar. Helm reads numbers as floats, which would print as 1e+06. */}}
 {{- define "tarn.text" -}}
 {{- if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
+{{- end }}
+
+{{/* tarn.isSet takes .Values and a key such as router.nodeNames. It prints "true" unless that value is empty. */}}
+{{- define "tarn.isSet" -}}
+{{- $value := first . }}
+{{- range splitList "." (last .) }}{{ $value = get ($value | default dict) . }}{{ end }}
+{{- if $value }}true{{ end }}
+{{- end }}
+
+{{/* tarn.unsetValues takes .Values and a list of such keys. */}}
+{{- define "tarn.unsetValues" -}}
+{{- range last . }}
+  {{- $parent := first $ }}
+  {{- range splitList "." . | initial }}{{ $parent = get $parent . | default dict }}{{ end }}
+  {{- $_ := unset $parent (splitList "." . | last) }}
+{{- end }}
 {{- end }}
 
 {{- define "tarn.foldKey" }}{{ trim . | lower | replace "-" "" | replace "_" "" }}{{ end }}

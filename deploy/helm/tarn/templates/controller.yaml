@@ -7,11 +7,8 @@
 {{- fail "pools is empty: set hosts, or add at least one pool, such as {name: tank, parent: tank/csi, addresses: [192.0.2.10]}" }}
 {{- end }}
 {{- include "tarn.checkStorageHostLabel" . }}
-{{- $directory := or .Values.directory.servers .Values.router.enabled }}
 {{- $hasSidecars := not .Values.router.enabled }}
-{{- $shared := and $directory .Values.sharedCertificates }}
-# The controller runs on the storage host. A StatefulSet never runs two copies of a pod, so no leader election is
-# needed. With several hosts, the sidecars of a host wait until that host has a pool.
+# The controller runs on the storage host. A StatefulSet never runs two copies of a pod, so it needs no leader election.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -21,7 +18,7 @@ metadata:
 spec:
   # Older Kubernetes versions require this field. The Service does not need to exist.
   serviceName: tarn-controller
-  replicas: {{ include "tarn.directory.replicas" . }}
+  replicas: {{ len .Values.controller.nodeNames | max 1 }}
   updateStrategy: {{ get .Values.controller "updateStrategy" | default (dict "type" "RollingUpdate") | toJson }}
   # The default, OrderedReady, never replaces an unready pod, even after its spec is fixed.
   podManagementPolicy: Parallel
@@ -79,11 +76,6 @@ spec:
         - name: TARN_HOST_NAME
           valueFrom: {fieldRef: {apiVersion: v1, fieldPath: spec.nodeName}}
         - {name: TARN_KEY_SERVICE_DIR, value: /etc/tarn/key-service}
-        {{- else if $directory }}
-        - {name: TARN_DIRECTORY_ADDRESS, value: ":{{ .Values.ports.directory }}"}
-        {{- end }}
-        {{- if $shared }}
-        - {name: TARN_DIRECTORY_CERT_DIR, value: /etc/tarn/certs}
         {{- end }}
         {{- include "tarn.kms.env" . | nindent 8 }}
         {{- include "tarn.keySecrets" . | nindent 8 }}
@@ -110,9 +102,6 @@ spec:
         - name: TARN_ENDPOINT
           value: unix:///run/tarn{{ .Values.nameSuffix }}/csi.sock
         {{- if .Values.router.enabled }}
-        {{- if not .Values.hosts }}
-        - {name: TARN_ROUTER_PORT, value: "{{ .Values.ports.router }}"}
-        {{- end }}
         - {name: TARN_EVENTS, value: "false"}
         {{- else }}
         - name: TARN_KEY_SERVICE_PORT
@@ -128,10 +117,10 @@ spec:
           value: ":{{ .Values.ports.controllerMetrics }}"
         {{- end }}
         {{- include "tarn.extraEnv" (list .Values "controller") | nindent 8 }}
-        {{- if or .Values.metrics.enabled $directory }}
+        {{- if or .Values.metrics.enabled .Values.hosts }}
         ports:
         {{- end }}
-        {{- if $directory }}
+        {{- if .Values.hosts }}
         # The host port keeps the pods on different hosts.
         - {name: directory, containerPort: {{ .Values.ports.directory }}, hostPort: {{ .Values.ports.directory }}, protocol: TCP}
         {{- end }}
@@ -146,7 +135,7 @@ spec:
         # Ready means that volumes can be served. There is no liveness probe: a restart cannot fix a suspended pool, and
         # commands stuck in the kernel would keep the old container from exiting.
         readinessProbe:
-          {{- if $directory }}
+          {{- if .Values.hosts }}
           # A host without pools must count as ready, or a rolling update would stop there.
           tcpSocket: {host: 127.0.0.1, port: {{ .Values.ports.directory }} }
           {{- else }}
@@ -158,9 +147,6 @@ spec:
           failureThreshold: 3
         resources: {{- toYaml .Values.controller.resources | nindent 10 }}
         volumeMounts:
-        {{- if $shared }}
-        - {name: certs, mountPath: /etc/tarn/certs, readOnly: true}
-        {{- end }}
         {{- if .Values.hosts }}
         - {name: key-service, mountPath: /etc/tarn/key-service, readOnly: true}
         {{- end }}
@@ -182,10 +168,6 @@ spec:
       {{- if $hasSidecars }}{{ include "tarn.sidecars" . | nindent 6 }}{{ end }}
       {{- include "tarn.kms.container" . | nindent 6 }}
       volumes:
-      {{- if $shared }}
-      - name: certs
-        secret: {secretName: {{ .Values.directory.hostSecret | quote }}, {{ if .Values.hosts }}optional: true, {{ end }}defaultMode: 0400}
-      {{- end }}
       {{- if .Values.hosts }}{{ include "tarn.keyServiceVolume" .Values | nindent 6 }}{{ end }}
       {{- include "tarn.kms.volume" . | nindent 6 }}
       {{- if $hasSidecars }}

@@ -1,7 +1,4 @@
 {{- if include "tarn.enabled" . -}}
-{{- if and .Values.csiDriver.storageCapacity (not (or .Values.controller.enabled .Values.router.enabled)) }}
-{{- fail "csiDriver.storageCapacity: the storage host is outside the cluster, and capacity reporting needs the controller's pod or a router" }}
-{{- end }}
 # docs/development/csidriver.md explains each field. Every PersistentVolume stores the name, so never change it.
 apiVersion: storage.k8s.io/v1
 kind: CSIDriver

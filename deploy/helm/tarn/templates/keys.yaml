@@ -8,7 +8,7 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
 {{- $disks := include "tarn.hasDisks" (include "tarn.controllerConfig" . | fromYaml).protocols }}
 {{- $hostServes := and $disks (not .Values.router.enabled) }}
-{{- if or $hostServes (and $disks .Values.controller.enabled) }}
+{{- if and $disks .Values.controller.enabled }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -23,7 +23,6 @@ rules:
   resourceNames: [tarn-key-service{{ .Values.nameSuffix }}]
   verbs: [get, patch]
 {{- end }}
-{{- if .Values.controller.enabled }}
 {{- /* With `hosts`, a router creates the key. Whoever creates a Secret can obtain the routers' token, and so the CA. */}}
 {{- if not .Values.hosts }}
 # The controller creates the master key once. Kubernetes cannot limit `create` to one name.
@@ -35,7 +34,6 @@ rules:
   resources: [secrets]
   resourceNames: [{{ .Values.chap.masterKeySecret | quote }}]
   verbs: [get]
-{{- end }}
 {{- if and $hostServes (semverCompare "<1.30.0-0" .Capabilities.KubeVersion.Version) }}
 # Before Kubernetes 1.30, a token names its pod but not its node.
 - apiGroups: [""]
@@ -53,7 +51,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: tarn-keys{{ .Va
 subjects:
 - {kind: ServiceAccount, name: tarn-controller{{ .Values.nameSuffix }}, namespace: {{ .Release.Namespace | quote }} }
 {{- end }}
-{{- if or $hostServes (include "tarn.router.servesKeys" .) }}
+{{- if or $hostServes .Values.router.enabled }}
 ---
 # A review tells the controller on which node the pod runs that asks for a key.
 apiVersion: rbac.authorization.k8s.io/v1

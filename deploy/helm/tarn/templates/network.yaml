@@ -14,13 +14,9 @@ spec:
   ingress:
   - ports:
     - {protocol: TCP, port: {{ .Values.ports.keyService }} }
-    {{- if or .Values.hosts (get .Values.controllerConfig "replication") }}
+    {{- if .Values.hosts }}
     - {protocol: TCP, port: {{ dig "replication" "port" 9803 .Values.controllerConfig }} }
-    {{- end }}
-    {{- if or .Values.directory.servers .Values.router.enabled }}
     - {protocol: TCP, port: {{ .Values.ports.directory }} }
-    {{- end }}
-    {{- if .Values.router.enabled }}
     - {protocol: TCP, port: {{ .Values.ports.router }} }
     {{- end }}
     {{- if .Values.metrics.enabled }}

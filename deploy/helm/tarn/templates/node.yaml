@@ -2,7 +2,6 @@
 {{- $driver := include "tarn.driver" . }}
 {{- include "tarn.checkEphemeral" . }}
 {{- $socket := printf "%s/plugins/%s" .Values.node.kubeletDir $driver }}
-{{- $shared := and (include "tarn.directory.onNodes" .) .Values.sharedCertificates }}
 # The node plugin runs wherever pods use volumes. Replacing it does not disrupt them, because mounts, iSCSI sessions and
 # stage records all live on the host.
 apiVersion: apps/v1
@@ -65,9 +64,6 @@ spec:
         {{- end }}
         {{- end }}
         env:
-        {{- if $shared }}
-        - {name: TARN_DIRECTORY_CERT_DIR, value: /etc/tarn/certs}
-        {{- end }}
         - name: DRIVER_NAME
           value: {{ $driver }}
         - name: NODE_NAME
@@ -115,9 +111,6 @@ spec:
         # There is no memory limit, because it would also apply to fsck of a large disk.
         resources: {{- toYaml .Values.node.resources | nindent 10 }}
         volumeMounts:
-        {{- if $shared }}
-        - {name: certs, mountPath: /etc/tarn/certs, readOnly: true}
-        {{- end }}
         # Includes the kubelet's directory.
         - {name: host, mountPath: /host, mountPropagation: Bidirectional}
         - {name: config, mountPath: /etc/tarn/config, readOnly: true}
@@ -163,10 +156,6 @@ spec:
         volumeMounts:
         - {name: socket, mountPath: /csi}
       volumes:
-      {{- if $shared }}
-      - name: certs
-        secret: {secretName: {{ .Values.directory.nodeSecret | quote }}, {{ if .Values.hosts }}optional: true, {{ end }}defaultMode: 0400}
-      {{- end }}
       - name: host
         hostPath: {path: /, type: Directory}
       - name: socket

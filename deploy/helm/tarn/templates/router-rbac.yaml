@@ -1,5 +1,4 @@
 {{- if and (include "tarn.enabled" .) .Values.router.enabled -}}
-{{- $servesKeys := include "tarn.router.servesKeys" . }}
 # This account also takes over the bindings of rbac.yaml, so the controller's old sidecars lose their access before a router starts.
 apiVersion: v1
 kind: ServiceAccount
@@ -19,7 +18,6 @@ rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, list, create, update, patch, delete]
-{{- if $servesKeys }}
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [tarn-key-service{{ .Values.nameSuffix }}]
@@ -28,8 +26,6 @@ rules:
   resources: [secrets]
   resourceNames: [{{ .Values.chap.masterKeySecret | quote }}]
   verbs: [get]
-{{- end }}
-{{- if .Values.hosts }}
 # The removal of a node reports whether this Secret exists.
 - apiGroups: [""]
   resources: [secrets]
@@ -43,7 +39,6 @@ rules:
   resources: [secrets]
   resourceNames: [tarn-ca{{ .Values.nameSuffix }}]
   verbs: [get, patch]
-{{- end }}
 {{- if .Values.csiDriver.storageCapacity }}
 - apiGroups: [storage.k8s.io]
   resources: [csistoragecapacities]
@@ -54,7 +49,7 @@ rules:
   verbs: [get]
 {{- end }}
 {{- /* Before Kubernetes 1.30, a token names its pod but not its node. */}}
-{{- if or .Values.csiDriver.storageCapacity (and $servesKeys (semverCompare "<1.30.0-0" .Capabilities.KubeVersion.Version)) }}
+{{- if or .Values.csiDriver.storageCapacity (semverCompare "<1.30.0-0" .Capabilities.KubeVersion.Version) }}
 - apiGroups: [""]
   resources: [pods]
   verbs: [get]

@@ -1,8 +1,7 @@
 {{- if include "tarn.enabled" . -}}
-{{- if .Release.IsUpgrade }}{{ include "tarn.router.checkUpgrade" . }}{{ end }}
+{{- if .Release.IsUpgrade }}{{ include "tarn.checkHostsUpgrade" . }}{{ end }}
 {{- if .Values.router.enabled }}
 {{- $router := .Values.router }}
-{{- $servesKeys := include "tarn.router.servesKeys" . }}
 {{- $service := print "router-keys" .Values.nameSuffix }}
 {{- $selector := set (include "tarn.selector" . | fromYaml) "app.kubernetes.io/component" "router" | toJson }}
 apiVersion: v1
@@ -79,10 +78,6 @@ spec:
         - {name: TARN_DRIVER_NAME, value: {{ include "tarn.driver" . }} }
         - {name: TARN_ENDPOINT, value: "unix:///csi/csi.sock"}
         - {name: TARN_RUN_DIR, value: /csi/run}
-        {{- if .Values.sharedCertificates }}
-        - {name: TARN_DIRECTORY_CERT_DIR, value: /etc/tarn/certs}
-        {{- end }}
-        {{- if .Values.hosts }}
         - name: TARN_HOST_NAME
           valueFrom: {fieldRef: {apiVersion: v1, fieldPath: spec.nodeName}}
         - {name: NODE_KEYS_SECRET, value: {{ .Values.chap.nodeKeysSecret | quote }} }
@@ -90,8 +85,6 @@ spec:
         - {name: TARN_STATE_DIR, value: /state/tarn}
         {{- include "tarn.keySecrets" . | nindent 8 }}
         - {name: TARN_KEY_SERVICE_HOST_ACCOUNT, value: tarn-controller{{ .Values.nameSuffix }} }
-        {{- end }}
-        {{- if $servesKeys }}
         - {name: TARN_MASTER_KEY_SECRET, value: {{ .Values.chap.masterKeySecret | quote }} }
         - {name: TARN_KEY_SERVICE_PORT, value: "{{ .Values.ports.keyService }}"}
         - {name: TARN_KEY_SERVICE_CONFIG_MAP, value: tarn-key-service{{ .Values.nameSuffix }} }
@@ -99,7 +92,6 @@ spec:
         # Nodes need an IP address, because they use the host's resolver. The kubelet inserts that of the Service.
         - name: TARN_KEY_SERVICE_ADDRESS
           value: {{ join "," $router.keyServiceAddresses | default (printf "$(%s_SERVICE_HOST)" (upper $service | replace "-" "_")) | quote }}
-        {{- end }}
         {{- include "tarn.sidecars.renewal" .Values | nindent 8 }}
         {{- if .Values.metrics.enabled }}
         - {name: TARN_HTTP_ADDRESS, value: ":{{ .Values.ports.routerMetrics }}"}
@@ -120,12 +112,7 @@ spec:
         volumeMounts:
         - {name: socket, mountPath: /csi}
         - {name: config, mountPath: /etc/tarn/config, readOnly: true}
-        {{- if .Values.sharedCertificates }}
-        - {name: certs, mountPath: /etc/tarn/certs, readOnly: true}
-        {{- end }}
-        {{- if .Values.hosts }}
         - {name: state, mountPath: /state}
-        {{- end }}
         - {name: sidecar-token, mountPath: /sidecar-token}
       {{- include "tarn.sidecars" . | nindent 6 }}
       volumes:
@@ -133,20 +120,13 @@ spec:
         emptyDir: {}
       - name: config
         configMap: {name: tarn-router{{ .Values.nameSuffix }}}
-      {{- if .Values.sharedCertificates }}
-      - name: certs
-        secret: {secretName: {{ $router.certSecret | quote }}, {{ if .Values.hosts }}optional: true, {{ end }}defaultMode: 0440}
-      {{- end }}
-      {{- if .Values.hosts }}
       # The router's private key never reaches a disk.
       - name: state
         emptyDir: {medium: Memory}
-      {{- end }}
       - name: sidecar-token
         emptyDir: {medium: Memory}
-{{- if $servesKeys }}
 ---
-# The kubelet turns a Service's name into variables for all pods of the namespace. Tarn would read TARN_ROUTER_PORT as a setting.
+# The kubelet turns a Service's name into variables for all pods of the namespace. Tarn would read those with TARN_ as settings.
 apiVersion: v1
 kind: Service
 metadata:
@@ -157,7 +137,6 @@ spec:
   selector: {{ $selector }}
   ports:
   - {name: keys, port: {{ .Values.ports.keyService }}, protocol: TCP}
-{{- end }}
 {{- if dig "podDisruptionBudget" "enabled" true $router }}
 ---
 apiVersion: policy/v1

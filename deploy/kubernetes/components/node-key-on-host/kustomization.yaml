@@ -3,20 +3,4 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
-- target: {kind: DaemonSet, name: tarn-node}
-  patch: |-
-    apiVersion: apps/v1
-    kind: DaemonSet
-    metadata: {name: tarn-node}
-    spec:
-      template:
-        spec:
-          containers:
-          - name: tarn
-            env:
-            - name: NODE_KEY_FILE
-              value: /host/var/lib/tarn/node.key
-            volumeMounts:
-            - {mountPath: /etc/tarn/key, $patch: delete}
-          volumes:
-          - {name: key, $patch: delete}
+- {path: daemonset.yaml, target: {kind: DaemonSet}}

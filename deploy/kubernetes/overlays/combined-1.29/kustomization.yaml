@@ -3,13 +3,4 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../combined]
 patches:
-- target: {kind: VolumeAttributesClass}
-  patch: |-
-    apiVersion: storage.k8s.io/v1
-    kind: VolumeAttributesClass
-    metadata: {name: any}
-    $patch: delete
-# Before Kubernetes 1.30, a token names its pod but not its node.
-- target: {kind: Role, name: tarn-keys}
-  patch: |-
-    - {op: add, path: /rules/-, value: {apiGroups: [""], resources: [pods], verbs: [get]}}
+- path: patches.yaml

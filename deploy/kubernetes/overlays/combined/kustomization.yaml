@@ -4,11 +4,7 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - ../../namespace
-- ../../base
-- classes.yaml
-- attributes.yaml
-components:
-- ../../components/snapshots
+- objects.yaml
 configMapGenerator:
 # Kustomize appends a content hash to the names, so a configuration change replaces the pods.
 - name: tarn-controller

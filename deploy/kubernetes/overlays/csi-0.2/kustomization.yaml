@@ -1,4 +1,4 @@
-# For CSI 0.2 on Kubernetes 1.10 and 1.11, with matching sidecars. This overlay does not use ../../base, because those
+# For CSI 0.2 on Kubernetes 1.10 and 1.11, with matching sidecars. This overlay is not generated from the chart, because those
 # versions lack CSIDriver, the resizer, the snapshotter and socket registration. The API server and the kubelets need
 # --allow-privileged=true.
 apiVersion: kustomize.config.k8s.io/v1beta1

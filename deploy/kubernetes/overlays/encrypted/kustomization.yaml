@@ -4,12 +4,6 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - ../combined
-- classes.yaml
+- objects.yaml
 patches:
-- path: provider.yaml
-# The provider uses the controller's image.
-replacements:
-- source: {kind: StatefulSet, fieldPath: 'spec.template.spec.containers.[name=tarn].image'}
-  targets:
-  - select: {kind: StatefulSet}
-    fieldPaths: ['spec.template.spec.containers.[name=kms].image']
+- path: patches.yaml

@@ -6,5 +6,3 @@ resources:
 - ../../namespace
 - nfs
 - iscsi
-- classes.yaml
-- attributes.yaml

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/auth/kms/provider"
 	"github.com/tarn-csi/tarn/pkg/fleet/machines"
@@ -82,9 +81,6 @@ func (k Keys) addHost(name string, h machines.Secrets) {
 	}
 	if h.PairKey != nil {
 		k.add("the pair's key of "+name, "pair", h.PairKey)
-	}
-	if h.SharedCA != nil {
-		k.add(certs.AuthorityFile+" of "+name, "shared CA", h.SharedCA)
 	}
 }
 

@@ -18,9 +18,9 @@ func TestOnlyTheRosterMakesAHolder(t *testing.T) {
 	}
 	var id Identity
 	id.state.Store(&s)
-	sharedCertificate := certs.Subject{}
+	withoutTLS := certs.Subject{}
 	for caller, want := range map[certs.Subject]bool{
-		router("pod", 1): true, router("pod", 2): false, router("invited", 1): false, router("unknown", 1): false, sharedCertificate: false,
+		router("pod", 1): true, router("pod", 2): false, router("invited", 1): false, router("unknown", 1): false, withoutTLS: false,
 	} {
 		if id.HoldsCA(caller) != want {
 			t.Errorf("%+v: want %v", caller, want)

@@ -56,9 +56,6 @@ func (h Host) receive(ctx context.Context, d machines.Delivery) (r machines.Host
 }
 
 func (h Host) sharedCredentials() (list []string) {
-	if h.Identity.tls.HasShared() {
-		list = append(list, "accepts the shared certificates: set sharedCertificates to false")
-	}
 	for _, p := range h.Running.Pools {
 		if p.CHAP != volume.CHAPDerived && h.Running.UsesCredentials() {
 			list = append(list, fmt.Sprintf("has `chap: %s` for pool %s, so nodes lack passwords of their own: use `chap: derived`", p.CHAP, p.Name))

@@ -71,7 +71,7 @@ func (id *Identity) use(s *state, save func() error) error {
 		return fmt.Errorf("cannot write %s: %w", id.file, err)
 	}
 	if id.state.Store(s); s.CA != nil {
-		id.tls.SetOwn(id.file, cert, ca, s.Roster.Admit)
+		id.tls.Set(id.file, cert, ca, s.Roster.Admit)
 	}
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/fleet/machines"
 	"github.com/tarn-csi/tarn/pkg/protect/backup/secrets"
@@ -40,10 +39,6 @@ func OpenKeys(c config.Config, pairKeyFile string) func() (machines.Secrets, err
 
 // readUnshared returns no error, because a join does not need these secrets. sources has an entry for each backup target.
 func readUnshared(c config.Config, sources []*secrets.Source) (k machines.Secrets) {
-	var err error
-	if k.SharedCA, err = unlessMissing(os.ReadFile(machines.SharedCAFile(c))); err != nil {
-		k.Unreadable = append(k.Unreadable, err.Error())
-	}
 	for i, t := range c.Backup.Targets {
 		target, err := ReadTarget(t, sources[i])
 		if err == nil {
@@ -80,7 +75,7 @@ func ReadTarget(t config.BackupTarget, source *secrets.Source) (machines.Target,
 		}
 	}
 	if values.CA != nil {
-		target.Entries[certs.CAFile] = values.CA
+		target.Entries[secrets.CAFile] = values.CA
 	}
 	if info, statErr := os.Stat(t.Secrets); statErr == nil && !info.IsDir() {
 		target.File, err = os.ReadFile(t.Secrets)

@@ -52,12 +52,6 @@ func (t Token) Text() string {
 	return prefix + encoding.EncodeToString(order.AppendUint32(data, crc32.ChecksumIEEE(data)))
 }
 
-// Resembles reports whether a text is meant as a token, and not as the address of a server.
-func Resembles(text string) bool {
-	const maxLabel = 63 // of a DNS name
-	return len(text) > maxLabel && !strings.ContainsAny(text, ".:/")
-}
-
 // Parse is the reverse of Text. It ignores case, white space and quotes. Errors never quote the input.
 func Parse(text string) (t Token, err error) {
 	text = strings.Trim(strings.ToLower(strings.Join(strings.Fields(text), "")), "\"'`\ufeff")

@@ -30,7 +30,7 @@ func TestParseAcceptsPastedForms(t *testing.T) {
 	for seed := range byte(70) {
 		text := sample(seed).Text()
 		for _, form := range []string{text, text + "\r\n", "\ufeff" + text, `"` + text + `"`, strings.ToUpper(text), text[:seed] + "\n  " + text[seed:]} {
-			if got, err := Parse(form); err != nil || got != sample(seed) || !Resembles(form) {
+			if got, err := Parse(form); err != nil || got != sample(seed) {
 				t.Fatalf("%q: %v, %v", form, got, err)
 			}
 		}

@@ -54,9 +54,9 @@ func (h *Host) after(a directory.Answer, cfg Config, q *queue) *Host {
 	next.Name = r.Host
 	switch driver := r.Identity[config.IdentityDriver]; {
 	case driver != cfg.Driver:
-		next.Reports, next.Err = nil, fmt.Errorf("the host at %s has the driverName %q instead of %q: correct router.pools, or that setting", h.Server, driver, cfg.Driver)
+		next.Reports, next.Err = nil, fmt.Errorf("the host at %s has the driverName %q instead of %q: correct its address in hosts, or that setting", h.Server, driver, cfg.Driver)
 	case r.RouterPort == 0:
-		next.Err = fmt.Errorf("the host at %s does not accept routers: run `tarn join --router` there", h.Server)
+		next.Err = fmt.Errorf("the host at %s does not accept routers: run `tarn join` there", h.Server)
 	case h.channel != nil && h.channel.port == r.RouterPort:
 		next.channel = h.channel
 	default:

@@ -79,7 +79,7 @@ func (s *Set) locate(settings config.RoutedPool, seen []sighting) Pool {
 	}
 	i := slices.IndexFunc(claims, func(r sighting) bool { return slices.Contains(p.Hosts, r.host.Server) })
 	if i < 0 {
-		return refuse("only the host at %s serves that name: if the pool has moved there, add the host to the pool in router.pools", first.Server)
+		return refuse("only the host at %s serves that name: if the pool has moved there, list the pool under that host in hosts", first.Server)
 	}
 	claim := claims[i]
 	// An unrelated pool would report the volumes of a silent host as deleted.
@@ -100,7 +100,7 @@ func (s *Set) locate(settings config.RoutedPool, seen []sighting) Pool {
 		}
 	}
 	if theirs := claim.Identity[config.IdentityMasterKey]; theirs != "" && s.fingerprint != "" && theirs != s.fingerprint {
-		p.KeyErr = fmt.Errorf("pool %q has another CHAP master key than the nodes: run `tarn join --router` on %s with the cluster's key", p.Name, p.Host.Name)
+		p.KeyErr = fmt.Errorf("pool %q has another CHAP master key than the nodes: invite %s, and run `tarn join` there", p.Name, p.Host.Name)
 	}
 	return p
 }

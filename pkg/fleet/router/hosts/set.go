@@ -133,7 +133,7 @@ func (s *Set) Locate(name string) (Pool, error) {
 	if slices.Contains(s.cfg.RetiredPools, name) {
 		return Pool{}, fault.New(fault.NotFound, "pool %q is retired, so its volumes and snapshots do not exist", name)
 	}
-	return Pool{}, fault.New(fault.Unavailable, "pool %q is not configured: add it to router.pools, or to retiredPools if its data is gone", volume.Printable(name))
+	return Pool{}, fault.New(fault.Unavailable, "pool %q is not configured: add it to hosts, or to retiredPools if its data is gone", volume.Printable(name))
 }
 
 // SetMasterKey sets the key from which the nodes' CHAP keys derive.

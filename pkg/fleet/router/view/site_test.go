@@ -116,7 +116,7 @@ func (h *host) totals(context.Context) (u report.Usage) {
 }
 
 func (s *site) query() *hosts.Set {
-	set := hosts.New(hosts.Config{Driver: s.Config.DriverName, Routing: s.Config.Routing, TLS: s.Certificate(certs.RouterDir).Client, Log: quiet.Logger()})
+	set := hosts.New(hosts.Config{Driver: s.Config.DriverName, Routing: s.Config.Routing, TLS: s.Certificate(certs.Router).Client, Log: quiet.Logger()})
 	s.t.Cleanup(set.Close)
 	set.Query(s.t.Context())
 	return set

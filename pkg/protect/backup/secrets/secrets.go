@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	caFile = "ca.crt"
+	// CAFile is the entry with the CA of the server's certificate.
+	CAFile = "ca.crt"
 	// maxFileBytes is the limit of a Kubernetes Secret.
 	maxFileBytes = 1 << 20
 )
@@ -125,7 +126,7 @@ func readDirectory(dir string) (Values, error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		name, path := e.Name(), filepath.Join(dir, e.Name())
-		if e.IsDir() || name != caFile && !namePattern.MatchString(name) {
+		if e.IsDir() || name != CAFile && !namePattern.MatchString(name) {
 			continue
 		}
 		text, isExposed, err := readFile(path)
@@ -133,9 +134,9 @@ func readDirectory(dir string) (Values, error) {
 		switch {
 		case err != nil:
 			return v, err
-		case name == caFile:
+		case name == CAFile:
 			if v.CA = []byte(text); !x509.NewCertPool().AppendCertsFromPEM(v.CA) {
-				return v, fmt.Errorf("%s contains no certificate in PEM format", caFile)
+				return v, fmt.Errorf("%s contains no certificate in PEM format", CAFile)
 			}
 			continue
 		case quotedPattern.MatchString(value):

@@ -2,6 +2,7 @@ package secrets
 
 import (
 	"encoding/binary"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,7 +16,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/tarn-csi/tarn/pkg/auth/certs"
+	"github.com/tarn-csi/tarn/test/fake/fakeca"
 )
 
 const password = "RESTIC_PASSWORD"
@@ -78,7 +79,7 @@ func TestMistakesAreRefusedWithoutTheirValues(t *testing.T) {
 			refused(write(t, t.TempDir(), files{"env": text})+"/env", text, want)
 		}
 	}
-	for want, content := range map[string]files{"missing or empty": nil, "in quotes": {password: "'hunter2'"}, "no certificate": {caFile: "hunter2"}} {
+	for want, content := range map[string]files{"missing or empty": nil, "in quotes": {password: "'hunter2'"}, "no certificate": {CAFile: "hunter2"}} {
 		refused(write(t, t.TempDir(), content), "a directory", want)
 	}
 	pipe := t.TempDir() + "/pipe"
@@ -91,16 +92,15 @@ func TestMistakesAreRefusedWithoutTheirValues(t *testing.T) {
 func TestAMountedSecretFollowsItsUpdates(t *testing.T) {
 	const google = "GOOGLE_APPLICATION_CREDENTIALS"
 	container := t.TempDir()
-	must(t, certs.Create(container+"/certs", nil))
-	ca, caErr := os.ReadFile(filepath.Join(container, "certs", certs.HostDir, caFile))
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: fakeca.New(t).Certificate().Raw})
 	root, err := os.Open(container)
 	source, dir := &Source{path: "/offsite", root: root}, container+"/offsite/"
-	must(t, caErr, err, os.Mkdir(dir, 0o700))
-	for _, name := range []string{password, google, caFile} {
+	must(t, err, os.Mkdir(dir, 0o700))
+	for _, name := range []string{password, google, CAFile} {
 		must(t, os.Symlink("..data/"+name, dir+name))
 	}
 	for _, version := range []string{"first", "second"} {
-		write(t, dir+".."+version, files{password: version + " $#\r\n", google: "{" + version + "}", caFile: string(ca)})
+		write(t, dir+".."+version, files{password: version + " $#\r\n", google: "{" + version + "}", CAFile: string(ca)})
 		must(t, os.Symlink(".."+version, dir+"..new"), os.Rename(dir+"..new", dir+"..data"))
 		v, err := source.Read()
 		if err != nil || len(v.Env) != 2 || v.Env[password] != version+" $#" || string(v.CA) != string(ca) {

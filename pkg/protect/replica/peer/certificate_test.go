@@ -2,10 +2,8 @@ package peer
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/http"
-	"os"
 	"testing"
 	"time"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/auth/certs"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/test/bubble"
+	"github.com/tarn-csi/tarn/test/fake/fakeca"
 )
 
 func TestAReplacedCAEndsOpenConnections(t *testing.T) {
@@ -24,20 +23,16 @@ func TestAReplacedCAEndsOpenConnections(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		dir := t.TempDir()
-		must(errors.Join(certs.Create(dir+"/old", nil), certs.Create(dir+"/new", nil)))
-		files, err := certs.Open(dir+"/old/host", quiet.Logger())
-		must(err)
-		defer files.Close()
+		source := fakeca.New(t).Source(certs.Host, "a")
 
-		s, listener := &Server{TLS: files.HostServer(), Log: quiet.Logger()}, bufconn.Listen(1<<20)
+		s, listener := &Server{TLS: source.HostServer(), Log: quiet.Logger()}, bufconn.Listen(1<<20)
 		s.mux.HandleFunc("/", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 		served, called := make(chan error, 1), make(chan error, 1)
 		go func() { served <- s.Serve(t.Context(), listener) }()
 		t.Cleanup(func() { must(<-served) })
 		go func() {
 			dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
-			_, err := drain.Call(t.Context(), Client{Address: "127.0.0.1:1", TLS: files.Client("127.0.0.1"), Dial: dial}, 0, nil)
+			_, err := drain.Call(t.Context(), Client{Address: "127.0.0.1:1", TLS: source.Client("127.0.0.1"), Dial: dial}, 0, nil)
 			called <- err
 		}()
 		select {
@@ -45,7 +40,7 @@ func TestAReplacedCAEndsOpenConnections(t *testing.T) {
 			t.Fatalf("a trusted call ends with %v", err)
 		case <-time.After(5*time.Minute + time.Second):
 		}
-		must(errors.Join(os.RemoveAll(dir+"/old/host"), os.Rename(dir+"/new/host", dir+"/old/host")))
+		fakeca.New(t).Equip(source, certs.Host, "a")
 		select {
 		case <-called:
 		case <-time.After(time.Minute):

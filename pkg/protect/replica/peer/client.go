@@ -78,7 +78,7 @@ func (c Client) post(ctx context.Context, method string, request any, data io.Re
 		return err
 	}
 	if err != nil {
-		return fmt.Errorf("%w: check that Tarn runs there with replication.hosts, and that both hosts have a host certificate from the same CA", err)
+		return fmt.Errorf("%w: check that Tarn runs there, and that `tarn machines list` shows both hosts as joined", err)
 	}
 	defer func() {
 		cancel(nil)

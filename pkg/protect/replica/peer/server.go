@@ -135,7 +135,7 @@ func (s *Server) read(r *http.Request, request any) (netip.Addr, error) {
 	remote, err := netip.ParseAddrPort(r.RemoteAddr)
 	from := remote.Addr().Unmap()
 	if err != nil || !slices.Contains(s.Hosts, from) {
-		return from, fmt.Errorf("it accepts no calls from %s: add that address to its replication.hosts", from)
+		return from, fmt.Errorf("it accepts no calls from %s: list both hosts with their addresses and a common pool in hosts", from)
 	}
 	wanted := r.Header.Get(digestHeader)
 	var length int64

@@ -1,7 +1,0 @@
-pools:
-  - name: {{lower .Pool | printf "%q"}}
-    parent: {{.Pool}}/csi
-    addresses: [{{.Addresses}}]
-directory:
-  address: "9806"
-  servers: [{{.Addresses}}]
