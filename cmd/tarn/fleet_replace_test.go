@@ -41,6 +41,17 @@ func TestARouterReplacesANamespaceOnlyOnceAllHostsAreReady(t *testing.T) {
 	b.WantData("two", volume.NFS, "bad")
 }
 
+func TestAReplacementStartsARoundOfTheStandby(t *testing.T) {
+	s, a, _ := damagedHosts(t)
+	a.hasStandby.Store(true)
+	s.prints("backup restore shop/data --replace --yes", "replaced", "!standby")
+	s.prints("backup restore shop/web --replace --yes", "the standby on 192.0.2.11 has the former data until a round ends")
+	s.prints("backup restore shop/web --undo --yes", "tarn pool sync a")
+	if rounds := a.rounds.Load(); rounds != 2 {
+		t.Errorf("%d rounds have started, want 2", rounds)
+	}
+}
+
 func TestAnInterruptedReplacementOnlyRestores(t *testing.T) {
 	s, a, _ := damagedHosts(t)
 	resume, _ := s.interruptRestore(a, "backup restore shop/web --replace --yes")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/daemon/api"
 	"github.com/tarn-csi/tarn/pkg/diagnose/bugreport"
 	"github.com/tarn-csi/tarn/pkg/directory"
@@ -57,6 +58,23 @@ type routedHost struct {
 	restores   *detached.Restores
 	// distrustsRouter treats the router as one without the CA.
 	distrustsRouter atomic.Bool
+	standby
+}
+
+// standby implements api.Replicas. Hurry finds a standby only if hasStandby is true.
+type standby struct {
+	hasStandby atomic.Bool
+	rounds     atomic.Int32
+}
+
+func (*standby) Measure(context.Context) error { return nil }
+func (*standby) Status() []report.Replica      { return nil }
+func (s *standby) Hurry(string) string {
+	if !s.hasStandby.Load() {
+		return ""
+	}
+	s.rounds.Add(1)
+	return "192.0.2.11"
 }
 
 // add starts a host. An empty repository means no target.
@@ -83,7 +101,7 @@ func (s routerSite) addRouting(routed, pool string, r repository, installation s
 	}
 	h.backups = backup.New(cfg)
 	commands := api.Host{
-		Volumes: h.Service, Backups: h.backups, Restores: h.restores,
+		Volumes: h.Service, Backups: h.backups, Restores: h.restores, Replicas: &h.standby,
 		MayReadSecrets: func(context.Context) bool { return !h.distrustsRouter.Load() },
 		Summarize: func([]string) status.Summary {
 			return status.Summary{Pools: []status.PoolSummary{status.SummarizePool(h.Reconciler().Last().Pools[0])}}

@@ -140,6 +140,10 @@ defaultKeepDeleted: 7d
 # wrong data. Otherwise Tarn turns it off for the whole host.
 allowUnsafeCloning: false
 
+# Measure the I/O of volumes before OpenZFS 2.2. A reading at the instant at
+# which a dataset is unmounted or destroyed can then corrupt kernel memory.
+allowUnsafeCounters: false
+
 # The timeout of a call that changes a pool or kernel state: 1s to 1h.
 operationTimeout: 2m
 

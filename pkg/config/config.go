@@ -147,6 +147,8 @@ type Config struct {
 	CloseParents bool `yaml:"closeParents"`
 	// DefaultKeepDeleted is how long the trash keeps a deleted volume without the parameter keepDeleted. Zero destroys it at once.
 	DefaultKeepDeleted time.Duration `yaml:"defaultKeepDeleted"`
+	// AllowUnsafeCounters measures the I/O of volumes in a version of OpenZFS whose counters can corrupt kernel memory.
+	AllowUnsafeCounters bool `yaml:"allowUnsafeCounters"`
 	// AllowUnsafeCloning leaves block cloning on in a version of OpenZFS that can return wrong data with it.
 	AllowUnsafeCloning bool `yaml:"allowUnsafeCloning"`
 	// ImportFrom lists the parent datasets of other CSI drivers whose volumes a cluster may import. It must never be among

@@ -66,6 +66,7 @@ func Bind(set *pflag.FlagSet) *Flags {
 	set.Int64Var(&v.VolumeMetricsLimit, "volume-metrics-limit", 0, "maximum number of volumes with their own metrics of I/O and space; 0 disables these metrics")
 	set.StringVar(&v.OTLPEndpoint, "otlp-endpoint", v.OTLPEndpoint, "OpenTelemetry collector for traces, as http://HOST:PORT (default: disabled)")
 	set.BoolVar(&v.Events, "events", v.Events, "report problems as Kubernetes events, if the controller runs in a pod with that permission")
+	set.BoolVar(&v.AllowUnsafeCounters, "allow-unsafe-counters", false, "measure the I/O of volumes before OpenZFS 2.2, although that can corrupt kernel memory")
 	set.BoolVar(&v.DeleteForeignSnapshots, "delete-foreign-snapshots", false, "destroy other tools' snapshots of deleted volumes, unless they have clones or holds")
 	set.DurationVar(&v.DefaultKeepDeleted, "default-keep-deleted", v.DefaultKeepDeleted, "how long a deleted volume without the parameter keepDeleted stays in the trash; 0 destroys it at once")
 	set.DurationVar(&v.OperationTimeout, "operation-timeout", v.OperationTimeout, "timeout of a call that changes a pool or kernel state")

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/datapath/local/fence"
-	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -132,13 +131,11 @@ const repairAdvice = "repair it with e2fsck or xfs_repair, restore a snapshot, o
 // decideDisk returns the action for an attached disk, or the error that refuses the request. It
 // has no side effects.
 //
-// A disk is formatted in only two cases: the disk is blank, or the stage record shows that mkfs
-// was interrupted on this node. A disk that has a filesystem is never formatted, even if the
-// record shows an interrupted mkfs. Another node may have formatted and used the disk since the
-// interruption.
+// A disk is formatted in only two cases: it is blank, or it has the mark of an unfinished mkfs.
+// A disk that has a filesystem is never formatted, even if it has that mark.
 func decideDisk(stage *stageOp, state diskState) (diskAction, error) {
 	i, c := state.mounted, state.content
-	isHalfFormatted := c.FSType == "" && stage.State == stagerecord.StateFormatting
+	isHalfFormatted := c.FSType == "" && stage.isMarked(c)
 	switch {
 	case i != nil && i.FSType != stage.FSType:
 		return "", fault.New(fault.Precondition, "volume %s is already mounted at %s with fs type %s, so it cannot be staged with fs type %s", stage.VolumeID, i.Target, i.FSType, stage.FSType)
@@ -166,11 +163,10 @@ func decideDisk(stage *stageOp, state diskState) (diskAction, error) {
 // error if the disk has contained data before, or if the volume is read-only.
 func decideFormat(stage *stageOp, state diskState) (diskAction, error) {
 	var why string
-	hasNothingToResume := stage.format == volume.FormatResume && stage.State != stagerecord.StateFormatting
 	switch {
 	case state.hadFilesystem:
 		why = "it had a filesystem before"
-	case stage.format == volume.FormatNever, hasNothingToResume:
+	case stage.format == volume.FormatNever && state.content.Blank:
 		why = "it was written before or copied from a snapshot or volume"
 	case stage.noWrites:
 		return "", fault.New(fault.Precondition, "volume %s has no filesystem and is read-only: publish it writable once to format it", stage.VolumeID)

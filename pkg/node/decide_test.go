@@ -31,9 +31,7 @@ func asNFS(s *stageOp)        { s.Protocol, s.FSType = volume.NFS, fsTypeNFS }
 func asReader(s *stageOp)     { s.ReadOnly, s.noWrites = true, true }
 func withOptionRO(s *stageOp) { s.ReadOnly = true }
 func otherSerial(s *stageOp)  { s.Target.Serial = "b" }
-func interrupted(s *stageOp)  { s.State = stagerecord.StateFormatting }
 func neverFormat(s *stageOp)  { s.format = volume.FormatNever }
-func resumeOnly(s *stageOp)   { s.format = volume.FormatResume }
 
 func TestDecidePath(t *testing.T) {
 	// one returns a usable mount of the volume, after applying the change.
@@ -111,35 +109,37 @@ func TestDecideDisk(t *testing.T) {
 		writable = diskState{mounted: &mount.Info{FSType: "ext4"}}
 		readOnly = diskState{mounted: &mount.Info{FSType: "ext4", SuperOptions: []string{"ro"}}}
 	)
+	serial := request().Target.Serial
+	marked := func(s diskState, serial string) diskState {
+		s.content.Mark = serial
+		return s
+	}
 	for name, c := range map[string]struct {
 		stage   *stageOp
 		state   diskState
 		want    diskAction
 		refusal string
 	}{
-		"blank":                        {stage: request(), state: blank, want: formatBlank},
-		"blank with the option ro":     {stage: request(withOptionRO), state: blank, want: formatBlank},
-		"blank after an interruption":  {stage: request(interrupted, resumeOnly), state: blank, want: formatBlank},
-		"blank for a reader":           {stage: request(asReader), state: blank, refusal: "publish it writable once"},
-		"blank but written":            {stage: request(neverFormat), state: blank, refusal: "written before"},
-		"blank with nothing to resume": {stage: request(resumeOnly), state: blank, refusal: "written before"},
-		"wiped":                        {stage: request(), state: diskState{content: blank.content, hadFilesystem: true}, refusal: "had a filesystem"},
+		"blank":                    {stage: request(), state: blank, want: formatBlank},
+		"blank with the option ro": {stage: request(withOptionRO), state: blank, want: formatBlank},
+		"blank for a reader":       {stage: request(asReader), state: blank, refusal: "publish it writable once"},
+		"blank but written":        {stage: request(neverFormat), state: blank, refusal: "written before"},
+		"wiped":                    {stage: request(), state: diskState{content: blank.content, hadFilesystem: true}, refusal: "had a filesystem"},
 
-		"data":                        {stage: request(), state: data, refusal: "contains unknown data"},
-		"never probed":                {stage: request(), refusal: "refusing to format"},
-		"half formatted":              {stage: request(interrupted), state: data, want: formatAgain},
-		"half formatted, may resume":  {stage: request(interrupted, resumeOnly), state: data, want: formatAgain},
-		"half formatted but written":  {stage: request(interrupted, neverFormat), state: data, refusal: "written before"},
-		"half formatted for a reader": {stage: request(interrupted, asReader), state: data, refusal: "publish it writable once"},
-		"half formatted but marked":   {stage: request(interrupted), state: diskState{content: data.content, hadFilesystem: true}, refusal: "had a filesystem"},
+		"data":                         {stage: request(), state: data, refusal: "contains unknown data"},
+		"never probed":                 {stage: request(), refusal: "refusing to format"},
+		"half formatted":               {stage: request(neverFormat), state: marked(data, serial), want: formatAgain},
+		"a copy of such a disk":        {stage: request(), state: marked(data, "other"), refusal: "contains unknown data"},
+		"half formatted for a reader":  {stage: request(asReader), state: marked(data, serial), refusal: "publish it writable once"},
+		"half formatted after a mount": {stage: request(), state: marked(diskState{hadFilesystem: true}, serial), refusal: "had a filesystem"},
 
 		"filesystem":                       {stage: request(neverFormat), state: ext, want: checkFilesystem},
 		"filesystem with the option ro":    {stage: request(withOptionRO), state: ext, want: checkFilesystem},
-		"filesystem after an interruption": {stage: request(interrupted), state: ext, want: checkFilesystem},
+		"filesystem after an interruption": {stage: request(), state: marked(ext, serial), want: checkFilesystem},
 		"filesystem for a reader":          {stage: request(asReader), state: ext, want: readFilesystem},
-		"other filesystem":                 {stage: request(asXFS, interrupted), state: ext, refusal: "contains type ext4"},
+		"other filesystem":                 {stage: request(asXFS), state: marked(ext, serial), refusal: "contains type ext4"},
 
-		"mounted":                 {stage: request(interrupted), state: writable, want: shareFilesystem},
+		"mounted":                 {stage: request(), state: writable, want: shareFilesystem},
 		"mounted by a reader":     {stage: request(asReader), state: readOnly, want: shareFilesystem},
 		"mounted with other type": {stage: request(asXFS), state: writable, refusal: "cannot be staged with fs type xfs"},
 		"reader next to a writer": {stage: request(asReader), state: writable, refusal: "both read-only and writable"},

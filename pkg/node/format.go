@@ -7,7 +7,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/datapath/attach"
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
-	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -33,12 +32,6 @@ func (s *Service) mountDisk(ctx context.Context, stage *stageOp, d attach.Device
 	if err := s.rememberFormatted(stage); err != nil {
 		return err
 	}
-	if stage.State != "" {
-		stage.State = ""
-		if err := s.records.SaveStage(&stage.Stage); err != nil {
-			return err
-		}
-	}
 	return s.initAndGrow(ctx, stage, d, state.content.Geometry)
 }
 
@@ -54,8 +47,7 @@ func (s *Service) mountFirst(ctx context.Context, stage *stageOp, d attach.Devic
 		if err != nil {
 			return err
 		}
-		probed.Zeroed = isZeroed && action == formatBlank && stage.State != stagerecord.StateFormatting
-		stage.State = stagerecord.StateFormatting
+		probed.Zeroed = isZeroed && action == formatBlank
 	}
 	if err := s.records.SaveStage(&stage.Stage); err != nil {
 		return err
@@ -95,10 +87,9 @@ func (s *Service) formatOrCheck(ctx context.Context, stage *stageOp, d attach.De
 	longCtx, cancel := s.uninterrupted(ctx)
 	defer cancel()
 	if action == checkFilesystem {
-		err = s.filesystems.Check(longCtx, d.Path, stage.FSType)
+		err = s.check(longCtx, stage, d.Path, probed)
 	} else {
-		err = s.filesystems.Format(longCtx, d.Path, stage.FSType, probed, action == formatAgain)
-		stage.formatted = err == nil
+		err = s.format(longCtx, stage, d.Path, probed, action == formatAgain)
 	}
 	if err != nil {
 		return err
@@ -106,13 +97,38 @@ func (s *Service) formatOrCheck(ctx context.Context, stage *stageOp, d attach.De
 	return ctx.Err()
 }
 
+// isMarked reports whether the content has this disk's mark of an unfinished mkfs.
+func (stage *stageOp) isMarked(c mount.Content) bool {
+	return c.Mark != "" && c.Mark == stage.Target.Serial
+}
+
+func (s *Service) format(ctx context.Context, stage *stageOp, device string, probed mount.Content, overwrite bool) error {
+	if err := s.filesystems.Mark(ctx, device, stage.Target.Serial); err != nil {
+		return err
+	}
+	if err := s.filesystems.Format(ctx, device, stage.FSType, probed, overwrite); err != nil {
+		return err
+	}
+	stage.formatted = true
+	return s.filesystems.Unmark(ctx, device, stage.Target.Serial)
+}
+
+// check first removes the mark that a crash just after mkfs has left. Otherwise later damage would look like an unfinished mkfs.
+func (s *Service) check(ctx context.Context, stage *stageOp, device string, probed mount.Content) error {
+	if stage.isMarked(probed) {
+		if err := s.filesystems.Unmark(ctx, device, stage.Target.Serial); err != nil {
+			return err
+		}
+	}
+	return s.filesystems.Check(ctx, device, stage.FSType)
+}
+
 // uninterruptedTimeout bounds the check of a large filesystem, which can take hours.
 const uninterruptedTimeout = 4 * time.Hour
 
 // uninterrupted returns a context for slow tools such as mkfs and fsck. The context is
 // canceled when the driver stops, but not when the caller's request ends. Otherwise a slow
-// fsck would be killed and restarted on every retry, and a killed mkfs would leave a
-// half-formatted disk that other nodes reject.
+// fsck would be killed and restarted on every retry, and so would a slow mkfs.
 //
 // The volume stays locked until the tool exits. If the request has already ended at that
 // point, Stage rolls back. The next Stage call finds a clean filesystem.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakenode"
 )
@@ -160,7 +159,7 @@ func (e *env) crashAt(mode fakenode.Mode, what string, call func() error) {
 	}
 }
 
-func TestInterruptedFormatIsRetriedOnTheSameNode(t *testing.T) {
+func TestInterruptedFormatIsRetried(t *testing.T) {
 	cases := map[string]func(e *env, v *vol){
 		"killed before mkfs": func(e *env, v *vol) {
 			e.crashAt(fakenode.CrashBefore, "mkfs", func() error { return e.stage(v.stageRequest()) })
@@ -173,6 +172,12 @@ func TestInterruptedFormatIsRetriedOnTheSameNode(t *testing.T) {
 			e.crashAt(fakenode.CrashBefore, "mkfs", func() error { return e.stage(v.stageRequest()) })
 			v.lun.Content = fakenode.UnknownData
 			e.Reboot()
+		},
+		"another node, after an unstage": func(e *env, v *vol) {
+			e.crashAt(fakenode.CrashBefore, "mkfs", func() error { return e.stage(v.stageRequest()) })
+			v.lun.Content, v.context[volume.KeyFormat] = fakenode.UnknownData, string(volume.FormatNever)
+			e.Reboot()
+			e.loseState()
 		},
 		"killed after mkfs": func(e *env, v *vol) {
 			e.crashAt(fakenode.CrashAfter, "mkfs", func() error { return e.stage(v.stageRequest()) })
@@ -207,9 +212,8 @@ func TestInterruptedFormatIsRetriedOnTheSameNode(t *testing.T) {
 				if v.lun.Content != kind.FSType {
 					t.Errorf("the disk holds %q", v.lun.Content)
 				}
-				r, err := e.s.records.ReadStage(v.id, v.staging)
-				if err != nil || r.State != "" {
-					t.Errorf("after the mount the record says %+v, %v", r, err)
+				if v.lun.Mark != "" {
+					t.Error("the mounted disk has the mark")
 				}
 				// It is formatted once and never again.
 				v.lun.UUID = "precious"
@@ -260,26 +264,6 @@ func TestMkfsAndCheckOutliveTheirCaller(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestTheRecordSaysFormattingBeforeMkfs(t *testing.T) {
-	e := newEnv(t)
-	v := e.disk("pvc-1", ext4())
-	e.crashAt(fakenode.CrashBefore, "mkfs", func() error { return e.stage(v.stageRequest()) })
-	r, err := e.s.records.ReadStage(v.id, v.staging)
-	if err != nil || r == nil || r.State != stagerecord.StateFormatting {
-		t.Errorf("the record says %+v, %v", r, err)
-	}
-}
-
-func TestInterruptedFormatIsNotRetriedOnOtherNodes(t *testing.T) {
-	e := newEnv(t)
-	v := e.disk("pvc-1", ext4())
-	e.crashAt(fakenode.CrashBefore, "mkfs", func() error { return e.stage(v.stageRequest()) })
-	v.lun.Content = fakenode.UnknownData
-	e.Reboot()
-	e.loseState() // another node has no record
-	wantKind(t, e.stage(v.stageRequest()), fault.Precondition, "unknown data")
 }
 
 func TestAFilesystemThatAnotherNodeMadeSinceIsKept(t *testing.T) {

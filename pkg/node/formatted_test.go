@@ -10,7 +10,6 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/node/stagerecord"
 	"github.com/tarn-csi/tarn/pkg/volume"
-	"github.com/tarn-csi/tarn/test/fake/fakenode"
 )
 
 func TestAWipedDiskIsNotFormattedAgain(t *testing.T) {
@@ -25,7 +24,7 @@ func TestAWipedDiskIsNotFormattedAgain(t *testing.T) {
 		"old context after an unstage": func(e *env, v *vol) { must(e.t, e.unstage(v, v.staging)) },
 		"old context at another path":  func(e *env, v *vol) { v.staging = e.path("staging/new") },
 		"no record, never":             otherNode(volume.FormatNever),
-		"no record, resume":            otherNode(volume.FormatResume),
+		"no record, resume":            otherNode("resume"),
 		"record of an older version": func(e *env, v *vol) {
 			r, err := e.s.records.ReadStage(v.id, v.staging)
 			must(e.t, err)
@@ -52,19 +51,6 @@ func TestAWipedDiskIsNotFormattedAgain(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestMkfsResumesUnlessAnotherNodeCouldWrite(t *testing.T) {
-	e := newEnv(t)
-	v := e.disk("pvc-1", ext4())
-	e.crashAt(fakenode.CrashBefore, "mkfs", func() error { return e.stage(v.stageRequest()) })
-	v.lun.Content = fakenode.UnknownData
-	e.Reboot()
-	e.start()
-	v.context[volume.KeyFormat] = string(volume.FormatNever)
-	wantKind(t, e.stage(v.stageRequest()), fault.Precondition, "written before")
-	v.context[volume.KeyFormat] = string(volume.FormatResume)
-	must(t, e.stage(v.stageRequest()))
 }
 
 func TestPruningKeepsStagedAndRecentMarks(t *testing.T) {

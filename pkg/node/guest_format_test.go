@@ -7,7 +7,6 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/base/quiet"
 	"github.com/tarn-csi/tarn/pkg/base/run"
 	"github.com/tarn-csi/tarn/pkg/linux/mount"
@@ -24,17 +23,19 @@ func (f interruptedMkfs) Format(ctx context.Context, device, fsType string, prob
 		realhost.Run("dd", "if=/dev/zero", "of="+device, "bs=4K", "count=1", "conv=fsync"), fakenode.ErrInjected)
 }
 
+// The node keeps no record of the failure, so this is also what any other node finds.
 func TestGuestAnInterruptedMkfsIsResumed(t *testing.T) {
-	g := newGuest(t)
-	v := g.disk(ext4(), "")
-	g.s.filesystems = interruptedMkfs{g.s.filesystems}
-	wantKind(t, v.stage(), fakenode.ErrInjected)
-	g.start(run.New(quiet.Logger()))
-	v.context.Format = volume.FormatNever
-	wantKind(t, v.stage(), fault.Precondition, "written before")
-	v.context.Format = volume.FormatResume
-	must(t, v.stage())
-	must(t, v.use(v.staging, "hello"))
-	must(t, v.unstage())
-	v.wantGone()
+	for _, capability := range []volume.Capability{ext4(), xfs()} {
+		g := newGuest(t)
+		v := g.disk(capability, "")
+		g.s.filesystems = interruptedMkfs{g.s.filesystems}
+		wantKind(t, v.stage(), fakenode.ErrInjected)
+		v.wantGone()
+		g.start(run.New(quiet.Logger()))
+		v.context.Format = volume.FormatNever
+		must(t, v.stage())
+		must(t, v.use(v.staging, "hello"))
+		must(t, v.unstage())
+		v.wantGone()
+	}
 }

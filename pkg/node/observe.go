@@ -72,7 +72,7 @@ func (s *Service) observePath(ctx context.Context, stage *stageOp, found *stager
 		}
 	}
 	if found != nil && found.IsSameVolume(&stage.Stage) {
-		stage.State, stage.Target.Pool = found.State, found.Target.Pool
+		stage.Target.Pool = found.Target.Pool
 		stage.Source, stage.Boot, stage.Major, stage.Minor = found.Source, found.Boot, found.Major, found.Minor
 	}
 	if state.otherStaged, err = s.findOtherStaged(ctx, stage, mounts); err != nil {

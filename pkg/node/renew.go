@@ -99,9 +99,6 @@ func (s *Service) replaceEnded(ctx context.Context, stage *stageOp, found *stage
 		return nil, err
 	}
 	next := stage.Stage
-	if found.IsSameVolume(&next) {
-		next.State = found.State // an interrupted mkfs
-	}
 	return &next, s.records.SaveStage(&next)
 }
 

@@ -108,7 +108,7 @@ func (s *Service) stage(ctx context.Context, stage *stageOp) error {
 }
 
 func (s *Service) stageBlock(ctx context.Context, stage *stageOp, found *stagerecord.Stage) error {
-	err := s.attachBlock(ctx, stage)
+	err := s.attachBlock(ctx, stage, found != nil && found.IsBlock() && found.Boot != "")
 	// Roll back only if no earlier call staged the volume. A volume that was already staged
 	// might be in use by a workload.
 	if err != nil && found == nil {
@@ -123,11 +123,9 @@ func (s *Service) stageBlock(ctx context.Context, stage *stageOp, found *stagere
 	return err
 }
 
-func (s *Service) attachBlock(ctx context.Context, stage *stageOp) error {
+// attachBlock attaches a raw disk. wasStaged is true if an earlier call has finished that.
+func (s *Service) attachBlock(ctx context.Context, stage *stageOp, wasStaged bool) error {
 	if err := s.route(ctx, stage); err != nil {
-		return err
-	}
-	if err := s.clearFormattingState(stage); err != nil {
 		return err
 	}
 	if _, err := s.takeZeroed(stage); err != nil {
@@ -140,30 +138,15 @@ func (s *Service) attachBlock(ctx context.Context, stage *stageOp) error {
 	if err != nil {
 		return err
 	}
-	s.setDevice(&stage.Stage, d)
-	s.tuneDisk(&stage.Stage)
-	return s.records.SaveStage(&stage.Stage)
-}
-
-// clearFormattingState removes stagerecord.StateFormatting from all records of a volume that is being
-// staged as a block device. A workload's raw data could otherwise be mistaken for an
-// interrupted mkfs and overwritten.
-func (s *Service) clearFormattingState(stage *stageOp) error {
-	stage.State = ""
-	all, err := s.records.ListStages(stage.VolumeID)
-	if err != nil {
-		return err
-	}
-	for _, rec := range all {
-		if rec.State != stagerecord.StateFormatting {
-			continue
-		}
-		rec.State = ""
-		if err := s.records.SaveStage(rec); err != nil {
+	// With the mark of an unfinished mkfs, a later node would format the workload's raw data.
+	if !wasStaged && !stage.noWrites {
+		if err := s.filesystems.Unmark(ctx, d.Path, stage.Target.Serial); err != nil {
 			return err
 		}
 	}
-	return nil
+	s.setDevice(&stage.Stage, d)
+	s.tuneDisk(&stage.Stage)
+	return s.records.SaveStage(&stage.Stage)
 }
 
 func (s *Service) stageMount(ctx context.Context, stage *stageOp) error {
@@ -207,7 +190,6 @@ func (s *Service) finishExistingStage(ctx context.Context, stage *stageOp, d att
 	if err := s.rememberFormatted(stage); err != nil {
 		return err
 	}
-	stage.State = ""
 	if err := s.records.SaveStage(&stage.Stage); err != nil {
 		return err
 	}
@@ -265,21 +247,10 @@ func (s *Service) undoStage(ctx context.Context, stage *stageOp) error {
 			return err
 		}
 	}
-	keep := stage.State == stagerecord.StateFormatting && !stage.formatted && !s.isDeviceBlank(ctx, stage)
-	if err := s.detachUnused(ctx, &stage.Stage); err != nil || keep || stage.IsRenewing {
+	if err := s.detachUnused(ctx, &stage.Stage); err != nil || stage.IsRenewing {
 		return err
 	}
 	return s.removeStage(&stage.Stage)
-}
-
-// isDeviceBlank reports whether the device is still blank after a failed mkfs.
-func (s *Service) isDeviceBlank(ctx context.Context, stage *stageOp) bool {
-	d, attached, err := s.findDevice(ctx, &stage.Stage)
-	if err != nil || !attached {
-		return false
-	}
-	c, err := s.filesystems.Probe(ctx, d.Path)
-	return err == nil && c.Blank
 }
 
 // detachUnused detaches the volume unless the volume is staged at another path. It returns

@@ -17,11 +17,7 @@ const (
 	// volume. The node must still check that the disk is blank before formatting it. The publish
 	// context might be outdated, and older controllers send this value for every disk.
 	FormatIfBlank Format = ""
-	// FormatResume means that the disk contains data, but no other node is known to have written
-	// to the disk. The node is allowed to run mkfs only if its own earlier mkfs was interrupted.
-	FormatResume Format = "resume"
-	// FormatNever means that the node must not format the disk, because the disk contains data
-	// from another source.
+	// FormatNever means that the disk has been written to, so the node must not take it for blank.
 	FormatNever Format = "never"
 )
 
@@ -50,8 +46,8 @@ func (c PublishContext) putDisk(m map[string]string) {
 // disk parses the optional keys of a disk, and stores their values in c.
 func (p *parser) disk(c *PublishContext) {
 	if s, ok := p.m[KeyFormat]; ok {
-		c.Format = Format(s)
-		p.check(KeyFormat, s, c.Format == FormatResume || c.Format == FormatNever)
+		c.Format = FormatNever
+		p.check(KeyFormat, s, Format(s) == FormatNever || s == "resume") // attachments from 0.6.0 can have either word
 	}
 	if s, ok := p.m[KeyZeroed]; ok {
 		p.check(KeyZeroed, s, s == "true" || s == "false")

@@ -13,7 +13,7 @@ import (
 func TestDiskKeysRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := iscsi()
-		c.Format = rapid.SampledFrom([]Format{FormatIfBlank, FormatResume, FormatNever}).Draw(t, "format")
+		c.Format = rapid.SampledFrom([]Format{FormatIfBlank, FormatNever}).Draw(t, "format")
 		c.Zeroed = rapid.Bool().Draw(t, "zeroed")
 		c.Root = &Root{rapid.Uint32().Draw(t, "uid"), rapid.Uint32().Draw(t, "gid"), rapid.Uint32Max(0o7777).Draw(t, "mode")}
 		if got, err := ParsePublishContext(c.Map()); err != nil || !cmp.Equal(c, got) {
@@ -34,7 +34,10 @@ func FuzzDiskKeys(f *testing.F) {
 		if errors.Is(err, fault.Invalid) {
 			return
 		}
-		if err != nil || !cmp.Equal(m, c.Map()) || c.Root.Mode > 0o7777 || format != "never" && format != "resume" {
+		if format == "resume" {
+			m[KeyFormat] = "never"
+		}
+		if err != nil || !cmp.Equal(m, c.Map()) || c.Root.Mode > 0o7777 || m[KeyFormat] != "never" {
 			t.Fatalf("%q and %q became %+v, %v", format, root, c, err)
 		}
 	})

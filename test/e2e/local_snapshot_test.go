@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
@@ -21,8 +22,29 @@ func (l *testVolume) mountAsAtBoot() {
 	realhost.Sh(l.t, "zfs", "mount", l.datasetName())
 }
 
+func TestLocalLookIntoSnapshotsStacksNoMounts(t *testing.T) {
+	v := createV1(t, kinds[0], "looked", kinds[0].sizeBytes, nil, map[string]string{"localAccess": "true"})
+	v.mountAsAtBoot()
+	v.up()
+	realhost.Sh(t, "zfs", "snapshot", v.datasetName()+"@seen")
+	pod := v.startPod()
+	for range 3 {
+		pod.succeeds("ls /srv/.zfs/snapshot/seen/")
+	}
+	if count := strings.Count(realhost.Sh(t, "cat", "/proc/self/mountinfo"), " "+v.info["share"]+"/.zfs/snapshot/seen "); count > 1 {
+		t.Errorf("the host has %d mounts of the snapshot", count)
+	}
+	pod.stop()
+	client := must[*zfs.Client](t, "create a client")(zfs.New(run.New(logrus.New()), rpcTimeout))
+	if failures, err := client.DestroyEach(deadline(t), []string{v.datasetName() + "@seen"}); err != nil || len(failures) > 0 {
+		t.Error(failures, err)
+	}
+	v.down()
+}
+
 func TestLocalLookIntoSnapshotsPreventsNoDeletion(t *testing.T) {
 	v := createV1(t, kinds[0], "browsed", kinds[0].sizeBytes, nil, map[string]string{"localAccess": "true"})
+	realhost.Sh(t, "zfs", "set", "snapdir=hidden", v.datasetName()) // Tarn keeps a chosen value
 	v.mountAsAtBoot()
 	v.up()
 	v.writeSynced("kept")

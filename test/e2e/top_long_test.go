@@ -33,7 +33,7 @@ func TestTopFollowsEncryptedVolumesThroughTheTrash(t *testing.T) {
 	realhost.Sh(t, "zpool", "sync", host.Pool.Name)
 	checkUsageOverHTTP(t, both)
 	realhost.Sh(t, "zfs", "destroy", both[0].datasetName()+"@top")
-	wantPrinted(t, "shop/block", "top", "--interval", "100ms")
+	wantPrinted(t, "shop/block", "top", "--interval", "100ms", "--allow-unsafe-counters")
 	for _, l := range both {
 		l.down()
 		tarn(t, "trash", "restore", l.id)

@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -22,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/test/lab/realdaemon"
 	"github.com/tarn-csi/tarn/test/poll"
 )
@@ -42,7 +44,7 @@ type runningTop struct {
 func startTop(t *testing.T, pool realdaemon.Pool, args ...string) *runningTop {
 	t.Helper()
 	binary := filepath.Join(must[string](t, "find the program")(realdaemon.Root()), "bin", "tarn")
-	args = append(args, "-o", "json", "--pool", "p="+pool.Parent(), "--address", realdaemon.Address, "--run-dir", t.TempDir())
+	args = append(args, "--allow-unsafe-counters", "-o", "json", "--pool", "p="+pool.Parent(), "--address", realdaemon.Address, "--run-dir", t.TempDir())
 	cmd := exec.Command(binary, append([]string{"top", "--count", "0", "--interval", "500ms"}, args...)...)
 	// These are the only programs that the command can find, and they leave a mark.
 	tools := t.TempDir()
@@ -180,6 +182,15 @@ func (r *runningTop) use(total float64, volumes ...*testVolume) {
 }
 
 // The volumes are created while the command runs, and are used through nfsd and LIO.
+func TestTopReadsNoUnsafeCounters(t *testing.T) {
+	version := must[string](t, "read the version")(zfs.ModuleVersion())
+	out, err := exec.Command(filepath.Join(must[string](t, "find the program")(realdaemon.Root()), "bin", "tarn"), "top", "--interval", "100ms",
+		"--pool", "p="+host.Pool.Parent(), "--address", realdaemon.Address, "--run-dir", t.TempDir()).CombinedOutput()
+	if isRefused := err != nil && strings.Contains(string(out), "allowUnsafeCounters"); isRefused != strings.HasPrefix(version, "2.1.") {
+		t.Errorf("with OpenZFS %s, the command printed %s: %v", version, out, err)
+	}
+}
+
 func TestTopCountsTheIOOfNodes(t *testing.T) {
 	top := startTop(t, host.Pool)
 	nfs, block := createClaimed(t, kinds[0], nil), createClaimed(t, kinds[3], nil)

@@ -229,6 +229,7 @@ config: &config
     closeParents: *bool
     defaultKeepDeleted: {form: duration, min: 0, leastNonzero: 3600, max: 315360000, want: '0, or a duration with a unit from 1h to 3650d, such as 7d'}
     allowUnsafeCloning: *bool
+    allowUnsafeCounters: *bool
     importFrom: {form: list, split: true, item: {form: text, match: '[A-Za-z][A-Za-z0-9_.:-]*(/[A-Za-z0-9_.:][A-Za-z0-9_.:-]*)*/*', want: 'the name of a dataset, such as tank/k8s'}}
     operationTimeout: {form: duration, min: 1, max: 3600, want: a duration from 1s to 1h}
     reconcileInterval: {form: duration, min: 1, max: 86400, want: a duration from 1s to 24h}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 
@@ -49,9 +48,8 @@ func openLocalFleet(ctx context.Context, c config.Config) (*dispatch.Fleet, erro
 
 // listedName returns the name that the list of hosts has for the address of a directory, or "".
 func listedName(c config.Config, server string) string {
-	address, _, _ := net.SplitHostPort(server) // the configuration is valid
 	for _, h := range c.Hosts {
-		if h.Address == address {
+		if h.Directory() == server {
 			return h.Name
 		}
 	}

@@ -38,7 +38,7 @@ func TestImportedDiskGetsItsClass(t *testing.T) {
 	rig.Must(t, err)
 	content, _ := record.StoredContent(stored.Dataset)
 	if fmt.Sprint(planned) != fmt.Sprint(v) || v.Context[volume.ContextFSType] != "xfs" || stored.Policy.Snapshots.Daily != 7 || stored.Params.KeepDeleted != time.Hour ||
-		stored.NewRoot() != nil || content.Format("a") != volume.FormatNever || record.ReadOwner(stored.Dataset).String() != "shop/data" || stored.Assignment().Cluster != "c" {
+		stored.NewRoot() != nil || content.Format() != volume.FormatNever || record.ReadOwner(stored.Dataset).String() != "shop/data" || stored.Assignment().Cluster != "c" {
 		t.Errorf("planned %+v, got %+v", planned, stored)
 	}
 }

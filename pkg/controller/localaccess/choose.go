@@ -30,6 +30,8 @@ type Local struct {
 	IsOnlyWay bool
 	Grants    grant.Store
 	Machine   Machine
+	// CanDisableSnapdir is like the function of package zfs. If it is nil, snapdir stays unchanged.
+	CanDisableSnapdir func() (bool, error)
 	// Saver is set by the controller.
 	Saver Saver
 }

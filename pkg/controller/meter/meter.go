@@ -17,12 +17,16 @@ import (
 // longer time would not be current.
 const maxGap = 45 * time.Second
 
+// ErrUnsafeCounters means that a pool has its space, but no I/O. Only a result with rates reports it.
+var ErrUnsafeCounters = errors.New("the I/O is not measured, because reading its counters can corrupt the kernel's memory before OpenZFS 2.2: " +
+	"upgrade OpenZFS, or accept that risk with the setting allowUnsafeCounters")
+
 // Config holds the settings and dependencies of a Meter.
 type Config struct {
 	Pools []record.Layout
 	// Movable means that a pool that is not imported is no error.
 	Movable bool
-	// Counters is like kstat.ReadPool.
+	// Counters is like kstat.ReadPool. It can also return ErrUnsafeCounters for an imported pool.
 	Counters func(zpool string) (kstat.Pool, error)
 	// List is like zfs.Client.ChildrenUsage. It must have a timeout.
 	List func(pool record.Layout) ([]zfs.Dataset, error)
@@ -108,6 +112,9 @@ func (r reading) usage(start reading) report.Usage {
 		var ratesOf func(objset uint64) report.Rates
 		if start.pools != nil {
 			ratesOf = p.ratesSince(start.pools[i])
+			if p.lacksCounters && !errors.Is(u.Err, ErrUnsafeCounters) {
+				u.Err = errors.Join(u.Err, ErrUnsafeCounters)
+			}
 		}
 		for id, v := range p.volumes {
 			if c, found := p.counters[id]; found && p.matches(id, c) {

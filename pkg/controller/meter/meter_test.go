@@ -327,3 +327,16 @@ func TestRatesEndWithTheContext(t *testing.T) {
 		}
 	})
 }
+
+func TestUnsafeCountersLeaveTheSpace(t *testing.T) {
+	simulate(t, func(k *kernel) {
+		k.mount(2, "tank/csi/a")
+		k.readErr = ErrUnsafeCounters
+		if u := k.want("p/a=none"); !errors.Is(u.Err, ErrUnsafeCounters) {
+			k.Errorf("the rates have the error %v", u.Err)
+		}
+		if u := k.meter.Totals(k.Context()); u.Err != nil || len(u.Volumes) != 1 {
+			k.Errorf("the totals are %+v", u)
+		}
+	})
+}

@@ -68,7 +68,9 @@ type poolReading struct {
 	listing
 	time     time.Time
 	counters kstat.Pool
-	err      error
+	// lacksCounters is true after ErrUnsafeCounters.
+	lacksCounters bool
+	err           error
 }
 
 // poolMeter keeps the listing of one pool.
@@ -122,6 +124,8 @@ func (p *poolMeter) readCounters() (r poolReading, imported bool) {
 			r.err = fmt.Errorf("pool %q is not imported: run `zpool import %s`", p.layout.Name, zfs.PoolOf(p.layout.Parent))
 		}
 		return r, false
+	case errors.Is(err, ErrUnsafeCounters):
+		r.counters, r.lacksCounters = kstat.Pool{}, true
 	case err != nil:
 		r.err = fmt.Errorf("cannot read the I/O counters of pool %q: %w", p.layout.Name, err)
 	}

@@ -44,7 +44,7 @@ func (pb *Publisher) formatRule(ctx context.Context, rec *record.Volume, node st
 	mayFormat := !c.Written && c.Formatter == node
 	c.Zeroed = mayFormat && (rec.IsNewDisk() || staysZeroed)
 	changed, err := c.ChangedSettings(rec.Dataset)
-	return formatting{c.Format(node), c.Zeroed}, changed, err
+	return formatting{c.Format(), c.Zeroed}, changed, err
 }
 
 // readContent determines whether a zvol has been written to. It compares the stored content
@@ -56,8 +56,7 @@ func (pb *Publisher) readContent(ctx context.Context, r *record.Volume, node str
 	// An unpublished source could still have been written directly on the storage host.
 	inspect := r.Source != (record.Source{}) && record.IsUnused(r.Dataset)
 	if !known {
-		// Without a valid content property, it is unknown which nodes have used the zvol. Assume
-		// that this node did, so that it can resume an interrupted mkfs.
+		// Without a valid content property, it is unknown which nodes have used the zvol. Assume that this node did.
 		c, inspect = record.Content{Formatter: node}, true
 	}
 	if inspect && bytes <= record.MaxBlankBytes {

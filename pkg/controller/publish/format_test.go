@@ -37,9 +37,8 @@ func TestAWrittenDiskMayNotBeFormatted(t *testing.T) {
 		wantFormat(e, v, rig.NodeA, volume.FormatIfBlank)
 		rig.Must(t, e.Pool.Write(rig.Parent+"/v", 32<<10))
 		age()
-		wantFormat(e, v, rig.NodeA, volume.FormatResume)
-		wantFormat(e, v, rig.NodeB, volume.FormatNever)
 		wantFormat(e, v, rig.NodeA, volume.FormatNever)
+		wantFormat(e, v, rig.NodeB, volume.FormatNever)
 	}
 }
 

@@ -155,7 +155,11 @@ func (pb *Publisher) publish(ctx context.Context, p *pool.Pool, rec *record.Volu
 		if err != nil {
 			return nil, err
 		}
-		if err := pb.storePublication(ctx, rec, setting, slices.Concat(learned, use, choice, marks, syncSettings(rec, wanted))); err != nil {
+		snapdir, err := pb.cfg.Local.SnapdirSettings(rec, wanted)
+		if err != nil {
+			return nil, err
+		}
+		if err := pb.storePublication(ctx, rec, setting, slices.Concat(learned, use, choice, marks, snapdir, syncSettings(rec, wanted))); err != nil {
 			return nil, pool.WrapError(err, "publish volume %s to %s", rec.ID, node.Name)
 		}
 		rec.Publications[node.Name] = wanted

@@ -54,9 +54,7 @@ type Content struct {
 	BlankBytes int64 `json:"blankBytes,omitempty"`
 	// Written stays true once data was seen, even if the data is discarded later.
 	Written bool `json:"written,omitempty"`
-	// Formatter is the node that is allowed to resume an interrupted mkfs. It is set if only one
-	// node can have written to the zvol, and that node used the zvol as a filesystem. Otherwise
-	// Formatter is empty.
+	// Formatter is set if only one node can have written to the zvol, and that node used it as a filesystem.
 	Formatter string `json:"formatter,omitempty"`
 	// Zeroed is true if the latest publication is the first one of a new disk, and lets Formatter create a
 	// filesystem. It is stored so that a repeated request returns the same publish context.
@@ -68,6 +66,15 @@ type Content struct {
 func StoredContent(d zfs.Dataset) (c Content, ok bool) {
 	c, ok = readJSON[Content](d, volume.PropContent)
 	return c, ok && (c.Written || !d.IsReceived(volume.PropContent))
+}
+
+// IsBlank reports whether the volume is a disk that is known to be unwritten. bytes is its current logicalreferenced.
+func (r *Volume) IsBlank(bytes int64) bool {
+	if r.IsNewDisk() {
+		return bytes <= maxNewBytes
+	}
+	c, isKnown := StoredContent(r.Dataset)
+	return isKnown && !c.Written && c.BlankBytes > 0 && !HasGrown(r.Params, bytes, c.BlankBytes)
 }
 
 // HasGrown reports whether a zvol with the given logicalreferenced has been written to. blankBytes is
@@ -86,14 +93,11 @@ func (c Content) ChangedSettings(d zfs.Dataset) ([]zfs.Setting, error) {
 }
 
 // Format returns the rule under which a node may format the zvol.
-func (c Content) Format(node string) volume.Format {
-	switch {
-	case !c.Written:
-		return volume.FormatIfBlank
-	case c.Formatter == node:
-		return volume.FormatResume
+func (c Content) Format() volume.Format {
+	if c.Written {
+		return volume.FormatNever
 	}
-	return volume.FormatNever
+	return volume.FormatIfBlank
 }
 
 // NewRoot returns the owner and mode that the node must set on the root directory after

@@ -22,6 +22,8 @@ type pass struct {
 	now  time.Time
 	// failures has the first error of each dataset.
 	failures map[string]error
+	// blank has the disks that got no snapshot, because no node could mount one from before mkfs.
+	blank map[string]bool
 }
 
 // run uses only the names of the due volumes, because their cached policies can be stale.
@@ -34,10 +36,10 @@ func (ps pass) run(ctx context.Context, due []*record.Volume) error {
 	var volumes []*series
 	for _, r := range due {
 		if s := all[r.Dataset.Name]; !s.rule.IsZero() {
-			volumes = append(volumes, &s)
+			volumes, ps.blank[s.Name] = append(volumes, &s), r.IsBlank(s.Bytes("logicalreferenced"))
 		}
 	}
-	ps.take(ctx, timeline, slices.DeleteFunc(slices.Clone(volumes), func(s *series) bool { return !s.needsSnapshot(ps.now) }), remedy(all))
+	ps.take(ctx, timeline, slices.DeleteFunc(slices.Clone(volumes), func(s *series) bool { return ps.blank[s.Name] || !s.needsSnapshot(ps.now) }), remedy(all))
 	// Only existing snapshots count, so a failure expires nothing. A shorter rule still frees a full pool.
 	ps.expire(ctx, volumes)
 	return nil

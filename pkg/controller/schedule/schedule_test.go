@@ -47,6 +47,7 @@ func newHost(t *testing.T, requests ...provision.CreateRequest) host {
 func (h host) create(requests ...provision.CreateRequest) {
 	for _, r := range requests {
 		h.MustCreate(r)
+		rig.Must(h.T, h.Pool.Write(rig.Parent+"/"+r.Name, 256<<10)) // a blank disk gets no snapshot
 	}
 	rig.Must(h.T, h.Reconcile(h.T.Context()))
 }
@@ -115,6 +116,21 @@ func TestCommandsDoNotDependOnTheNumberOfVolumes(t *testing.T) {
 		}
 		h.wantHours(slices.Repeat([]int{2}, count)...)
 	}
+}
+
+func TestTheFirstSnapshotOfADiskWaitsForMkfs(t *testing.T) {
+	h := newHost(t)
+	v := h.MustCreate(request("v", "daily=7"))
+	rig.Must(t, h.Reconcile(t.Context()))
+	h.check(at(0))
+	if commands := h.check(at(1)); commands > 0 {
+		t.Errorf("a disk that no node has had needs %d commands", commands)
+	}
+	h.MustPublish(rig.To(v, rig.NodeA))
+	h.check(at(2))
+	h.wantHours()
+	h.work(3, 4)
+	h.wantHours(3)
 }
 
 func TestOtherSnapshotsStayAndHideNoChange(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 const (
 	// checkInterval can be short, because a check starts no process unless a volume is due.
 	checkInterval = 10 * time.Second
-	// retryInterval is the pause after a failure.
+	// retryInterval is the pause after a failure, and between the looks at a blank disk that a node may format.
 	retryInterval = 5 * time.Minute
 )
 
@@ -45,15 +45,17 @@ type Scheduler struct {
 
 // result describes the last pass over a volume.
 type result struct {
-	uuid string
-	rule retention.Rule
-	at   time.Time
-	err  error
+	uuid     string
+	rule     retention.Rule
+	at       time.Time
+	err      error
+	wasBlank bool
 }
 
 func (last result) isDue(r *record.Volume, now time.Time) bool {
 	hasChanged := last.uuid != r.UUID || last.rule != r.Policy.Snapshots
-	needsRetry := last.err != nil && now.Sub(last.at).Abs() >= retryInterval
+	awaitsMkfs := last.wasBlank && !record.IsUnused(r.Dataset)
+	needsRetry := (last.err != nil || awaitsMkfs) && now.Sub(last.at).Abs() >= retryInterval
 	return hasChanged || last.rule.IsDue(last.at, now) || needsRetry
 }
 
@@ -95,13 +97,13 @@ func (s *Scheduler) Check(ctx context.Context, p *pool.Pool, now time.Time) {
 	}
 	ctx, end := p.BeginJob(ctx, volume.ID{Pool: p.Name})
 	defer end()
-	failures, err := s.runPass(ctx, p, due, now)
+	ps, err := s.runPass(ctx, p, due, now)
 	if ctx.Err() != nil || errors.Is(err, fault.Busy) || errors.Is(err, fault.Unavailable) {
 		return // a drain or a rollback has come first, so the next check tries again
 	}
 	for _, r := range due {
 		name := r.Dataset.Name
-		after[name] = result{r.UUID, r.Policy.Snapshots, now, cmp.Or(err, failures[name])}
+		after[name] = result{r.UUID, r.Policy.Snapshots, now, cmp.Or(err, ps.failures[name]), ps.blank[name]}
 		if err := after[name].err; err != nil && before[name].err == nil {
 			s.pools.Log(r.ID).WithError(err).Error("cannot follow the snapshot schedule, will retry")
 		}
@@ -111,15 +113,14 @@ func (s *Scheduler) Check(ctx context.Context, p *pool.Pool, now time.Time) {
 	s.results[p] = after
 }
 
-// runPass returns the failures by dataset.
-func (s *Scheduler) runPass(ctx context.Context, p *pool.Pool, due []*record.Volume, now time.Time) (map[string]error, error) {
+func (s *Scheduler) runPass(ctx context.Context, p *pool.Pool, due []*record.Volume, now time.Time) (pass, error) {
 	timeout := pool.MaxListFactor * s.pools.ListTimeout(p.Name)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	spec := op.Spec{What: "take scheduled snapshots", Keys: []string{pool.ScheduleKey(p.Name)}, Timeout: timeout, Background: true}
-	return op.Get(ctx, s.pools.Operation(p.Name, spec), func(ctx context.Context) (map[string]error, error) {
-		ps := pass{Config: s.cfg, pool: p, now: now, failures: map[string]error{}}
-		return ps.failures, ps.run(ctx, due)
+	return op.Get(ctx, s.pools.Operation(p.Name, spec), func(ctx context.Context) (pass, error) {
+		ps := pass{Config: s.cfg, pool: p, now: now, failures: map[string]error{}, blank: map[string]bool{}}
+		return ps, ps.run(ctx, due)
 	})
 }
 

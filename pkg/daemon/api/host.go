@@ -18,6 +18,7 @@ import (
 // Replicas is implemented by replica.Service.
 type Replicas interface {
 	Measure(context.Context) error
+	Hurry(pool string) string
 	Status() []report.Replica
 }
 

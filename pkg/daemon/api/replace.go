@@ -32,6 +32,9 @@ type Canceled struct {
 
 func (h Host) handleReplacements(on *admin.Server) {
 	s, scope := replace.Service{Volumes: h.Volumes, Backups: h.Backups}, func(r *Replacement) *backup.Scope { return &r.Scope }
+	if h.Replicas != nil {
+		s.HurryStandby = h.Replicas.Hurry
+	}
 	handleScoped(h, on, PlanReplacement, scope, func(ctx context.Context, r Replacement, progress backup.Progress) ([]replace.Item, error) {
 		if err := h.checkNoOtherRuns(r); err != nil {
 			return nil, err

@@ -9,6 +9,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/datapath/export/zvol"
 	"github.com/tarn-csi/tarn/pkg/datapath/local/fence"
 	"github.com/tarn-csi/tarn/pkg/datapath/local/grant"
+	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
 // Fence returns the part of local access that the controller and the node service share.
@@ -18,5 +19,5 @@ func Fence(c config.Config, runner *run.Runner, log logrus.FieldLogger) fence.Fe
 
 func newLocal(c config.Config, zvols *zvol.Opener, runner *run.Runner, log logrus.FieldLogger) *localaccess.Local {
 	machine := localaccess.Linux{Fence: Fence(c, runner, log), Zvols: zvols}
-	return &localaccess.Local{IsOnlyWay: c.LocalOnly, Grants: machine.Grants, Machine: machine}
+	return &localaccess.Local{IsOnlyWay: c.LocalOnly, Grants: machine.Grants, Machine: machine, CanDisableSnapdir: zfs.CanDisableSnapdir}
 }

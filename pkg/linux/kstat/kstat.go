@@ -39,6 +39,12 @@ type Counters struct {
 // datasets.
 type Pool map[uint64]Counters
 
+// IsUnsafeIn reports whether a version of OpenZFS frees a dataset's counters before it removes their file. A read at that
+// instant writes to freed kernel memory (dataset_kstats_destroy in module/zfs/dataset_kstats.c).
+func IsUnsafeIn(version string) bool {
+	return strings.HasPrefix(version, "2.1.") || strings.HasPrefix(version, "2.0.") || strings.HasPrefix(version, "0.")
+}
+
 // ReadPool reads the counters of a zpool below root. The error is fs.ErrNotExist if the zpool is not
 // imported. While counters are being removed, procfs can omit others from the directory.
 func ReadPool(root, zpool string) (Pool, error) {

@@ -32,6 +32,8 @@ type Content struct {
 	Description string
 	// Geometry is the size of an ext or XFS filesystem. It is zero for other content.
 	Geometry Geometry
+	// Mark is the serial that Mark has written to the device, or "".
+	Mark string
 }
 
 const mib = 1 << 20
@@ -93,6 +95,7 @@ func (c Content) withSample(sample *diskio.Sample, sizeBytes int64) Content {
 	default:
 		c.Description = "unknown data"
 	}
+	c.Mark = sample.Mark
 	return c
 }
 

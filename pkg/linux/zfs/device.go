@@ -21,8 +21,8 @@ import (
 // possibly after the command has returned (zvol_set_volmode_impl in zvol.c). If the first device is open then, OpenZFS
 // fails all its I/O, and the worker waits until it is closed. Versions before 2.2.7 keep an open device instead.
 func (c *Client) CheckVolmode(ctx context.Context, device zvoldev.Info) error {
-	version, err := os.ReadFile("/sys/module/zfs/version")
-	if err != nil || keepsOpenDevices(string(version)) {
+	version, err := ModuleVersion()
+	if err != nil || keepsOpenDevices(version) {
 		return err
 	}
 	mode, err := c.zfs(ctx, []string{"get", "-H", "-o", "value", "volmode", device.Dataset}, device.Dataset)

@@ -26,7 +26,7 @@ func (c *Client) History(ctx context.Context, dataset string) ([]Dataset, error)
 }
 
 // TimelineProperties lists the properties that Timeline reads.
-var TimelineProperties = []string{"createtxg", "written", "used", "usedbysnapshots", "available", "refreservation", "usedbyrefreservation", "defer_destroy", volume.PropPolicy, volume.PropSavepoints}
+var TimelineProperties = []string{"createtxg", "written", "logicalreferenced", "used", "usedbysnapshots", "available", "refreservation", "usedbyrefreservation", "defer_destroy", volume.PropPolicy, volume.PropSavepoints}
 
 // Timeline lists a filesystem, its children and their snapshots, in the order of their creation. It can
 // include grandchildren. Timeline runs one command, and returns ErrNotExist if parent does not exist.

@@ -43,6 +43,7 @@ var lookupProperties = map[string]nativeProperty{
 	"mountpoint":           {on: onFilesystem},
 	"quota":                {on: onFilesystem, localIfNoSource: true},
 	"refquota":             {on: onFilesystem, localIfNoSource: true},
+	"snapdir":              {on: onFilesystem, words: []string{"hidden", "visible", SnapdirDisabled}, unset: "hidden"},
 	"sync":                 {on: onDataset, words: []string{"standard", "always", "disabled"}, unset: "standard"},
 	"volblocksize":         {on: onZvol},
 	"volsize":              {on: onZvol | onSnapshot, localIfNoSource: true},

@@ -207,11 +207,11 @@ func (c *Client) ResumePoint(ctx context.Context, token string) (from, to string
 
 // CheckEncryptedStreams returns an error if this host's OpenZFS can damage encrypted data that it sends or receives.
 func (c *Client) CheckEncryptedStreams() error {
-	version, err := os.ReadFile("/sys/module/zfs/version")
+	version, err := ModuleVersion()
 	if err != nil {
 		return err
 	}
-	return checkEncryptedStreams(strings.TrimSpace(string(version)))
+	return checkEncryptedStreams(version)
 }
 
 func checkEncryptedStreams(version string) error {

@@ -75,7 +75,7 @@ func (rs Store) addMarker(name string) (isAdded bool, err error) {
 func (rs Store) MarkOlderStages() error {
 	all, err := rs.ListStages("")
 	for _, r := range all {
-		if !r.MarksFormatted && r.Kind() == volume.Disk && !r.IsBlock() && r.Boot != "" && r.State == "" && volume.ValidUUID(r.Target.Serial) {
+		if !r.MarksFormatted && r.Kind() == volume.Disk && !r.IsBlock() && r.Boot != "" && volume.ValidUUID(r.Target.Serial) {
 			err = errors.Join(err, rs.MarkFormatted(r.Target.Serial))
 		}
 	}

@@ -11,10 +11,6 @@ import (
 // could make an older daemon misread a record.
 const recordVersion = 1
 
-// StateFormatting means that this node started mkfs on a blank device and has not mounted
-// the filesystem since. Only this state allows formatting a device that is not blank.
-const StateFormatting = "formatting"
-
 // Stage is the persistent state of one volume at one staging path. The node writes it before
 // staging changes anything on the host, and removes it as the last step of unstaging.
 // The record contains no secrets or mount flags.
@@ -31,8 +27,7 @@ type Stage struct {
 	// read-only mount.
 	ReadOnly bool `json:"readOnly,omitempty"`
 	// WriteProtected is true if the controller exported the volume read-only.
-	WriteProtected bool   `json:"writeProtected,omitempty"`
-	State          string `json:"state,omitempty"`
+	WriteProtected bool `json:"writeProtected,omitempty"`
 	// MarksFormatted is true if the driver that wrote this record tracks formatted disks in
 	// FormattedDir. Older versions of the driver did not.
 	MarksFormatted bool `json:"marksFormatted,omitempty"`

@@ -28,7 +28,7 @@ func newRecordStore(t *testing.T) Store {
 func TestRecordsAreFoundByVolumeAndByPath(t *testing.T) {
 	l := newRecordStore(t)
 	a := &Stage{
-		VolumeID: "tank/a", StagingPath: "/s/1", Protocol: volume.ISCSI, Type: volume.Mount.String(), FSType: "xfs", State: StateFormatting,
+		VolumeID: "tank/a", StagingPath: "/s/1", Protocol: volume.ISCSI, Type: volume.Mount.String(), FSType: "xfs",
 		Target: attach.Target{IQN: "iqn.2026-01.a:b", Portals: []string{"192.0.2.1:3260"}, LUN: 1, Serial: "0"}, Boot: "b", Major: 8, Minor: 16,
 	}
 	second := &Stage{VolumeID: "tank/a", StagingPath: "/s/2"}

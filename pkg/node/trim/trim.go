@@ -95,7 +95,7 @@ func (t *Trimmer) Run(ctx context.Context) {
 func (t *Trimmer) trimDue(ctx context.Context, stages []*stagerecord.Stage) {
 	writable := map[string][]*stagerecord.Stage{} // by serial, because a disk can have several staging paths
 	for _, s := range stages {
-		if s.Kind() == volume.Disk && !s.IsBlock() && !s.ReadOnly && s.State != stagerecord.StateFormatting {
+		if s.Kind() == volume.Disk && !s.IsBlock() && !s.ReadOnly {
 			writable[s.Target.Serial] = append(writable[s.Target.Serial], s)
 		}
 	}

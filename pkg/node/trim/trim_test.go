@@ -84,9 +84,9 @@ func (h *host) wantSteps(t *testing.T, want ...string) {
 
 func TestOnlyWritableFilesystemsOnDisksAreTrimmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		raw, reader, unfinished, shared := disk("raw"), disk("reader"), disk("unfinished"), disk("shared")
-		raw.Type, reader.ReadOnly, unfinished.State, shared.Protocol = volume.Block.String(), true, stagerecord.StateFormatting, volume.NFS
-		h := newHost(disk("b"), raw, reader, unfinished, shared, disk("a"), disk("a"))
+		raw, reader, shared := disk("raw"), disk("reader"), disk("shared")
+		raw.Type, reader.ReadOnly, shared.Protocol = volume.Block.String(), true, volume.NFS
+		h := newHost(disk("b"), raw, reader, shared, disk("a"), disk("a"))
 		began := time.Now()
 		if got, want := h.trimNow(t.Context()), (Stats{Trimmed: 2, Bytes: 600}); got != want {
 			t.Errorf("got %+v, want %+v", got, want)

@@ -309,6 +309,22 @@ func TestRunAsksTheOtherHostFirstAndThenKeepsItCurrent(t *testing.T) {
 	}
 }
 
+func TestHurryStartsARoundBeforeItsTime(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.create("share")
+	a.configure = func(c *replica.Config) { c.Pools[0].Interval = time.Hour }
+	a.start()
+	var daemon sync.WaitGroup
+	t.Cleanup(daemon.Wait)
+	daemon.Go(func() { a.service.Run(t.Context(), func() {}) })
+	poll.Until(t, "the first round", func() bool { return !a.pool.Status().Synced.IsZero() })
+	a.write("share", "replaced")
+	if got := []string{a.service.Hurry("tank"), a.service.Hurry("other"), b.service.Hurry("tank")}; !slices.Equal(got, []string{b.address.Addr().String(), "", ""}) {
+		t.Errorf("the standbys are %q", got)
+	}
+	poll.Until(t, "the data", func() bool { return b.Read(b.child("share")) == "replaced" })
+}
+
 func TestFirstCopyContinuesAfterItsNewestSnapshotIsDeleted(t *testing.T) {
 	a, _ := newFakeHosts(t)
 	a.create("share")

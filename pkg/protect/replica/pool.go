@@ -54,6 +54,8 @@ type Pool struct {
 	slowCalls sync.Map
 	memory    receive.Memory
 
+	// isUrgent has an element if the next round must not wait for its time.
+	isUrgent chan struct{}
 	// hasRounds is true for an active copy that may have snapshots of rounds.
 	hasRounds atomic.Bool
 	// isStandbyDown is true if the last round could not begin.

@@ -145,7 +145,7 @@ func keepsDivergedData(t *testing.T, a, b *host) {
 	disk, share := b.get("disk"), b.get("share")
 	content, _ := record.StoredContent(disk)
 	if record.ExportIDOf(disk)[:25] == record.ExportIDOf(a.get("disk"))[:25] || record.FilesystemIDOf(share) == record.FilesystemIDOf(a.get("share")) ||
-		record.HasPublications(disk) || content.Format("node-1") != volume.FormatNever {
+		record.HasPublications(disk) || content.Format() != volume.FormatNever {
 		t.Errorf("a node could continue on the promoted copy, or format it: %v %v", disk, share)
 	}
 	b.write("disk", "after the promotion")

@@ -130,7 +130,7 @@ func New(cfg Config) *Service {
 				StoreFilesystemID: c.Served.StoreFilesystemID, ShareKey: cfg.Keys.Share,
 				PinSnapshots: c.Served.PinSnapshots, Limiter: limiter, Restarts: new(send.Restarts), HasOneReceiver: len(cfg.Hosts) == 1,
 			},
-			sending: semaphore.NewWeighted(1), changing: semaphore.NewWeighted(exclusive),
+			sending: semaphore.NewWeighted(1), changing: semaphore.NewWeighted(exclusive), isUrgent: make(chan struct{}, 1),
 			status: report.Replica{Pool: c.Name, Role: report.RoleAbsent}, callers: callers{started: time.Now()},
 		})
 	}
@@ -155,6 +155,20 @@ func (s *Service) Status() (list []report.Replica) {
 		list = append(list, p.Status())
 	}
 	return list
+}
+
+// Hurry starts a round of the pool as soon as no other runs. It returns the standby's address, or "" if there is none.
+func (s *Service) Hurry(pool string) string {
+	for _, p := range s.pools {
+		if status := p.Status(); p.Name == pool && status.Role == report.RoleActive {
+			select {
+			case p.isUrgent <- struct{}{}:
+			default:
+			}
+			return status.Host
+		}
+	}
+	return ""
 }
 
 // Measure calls Pool.Measure for each pool.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
-	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
 )
 
@@ -166,7 +165,10 @@ func (p *Pool) keepStandby(ctx context.Context) {
 		if ctx.Err() == nil && p.logOnce.IsNewError("round", err) {
 			p.log.WithError(err).WithField("host", p.Status().Host).Warn("cannot update the standby, will retry")
 		}
-		if !retry.Sleep(ctx, max(pause, time.Second)) {
+		select {
+		case <-time.After(max(pause, time.Second)):
+		case <-p.isUrgent:
+		case <-ctx.Done():
 			return
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/failpoint"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
@@ -45,15 +46,46 @@ func (n *Node) Probe(ctx context.Context, device string) (mount.Content, error) 
 		return mount.Content{}, ctx.Err()
 	case err != nil:
 		return mount.Content{}, err
-	case d.LUN.Content == "":
+	case d.LUN.Content == "" && d.LUN.Mark == "":
 		return mount.Content{Blank: true, Description: "nothing"}, nil
-	case d.LUN.Content == UnknownData:
-		return mount.Content{Description: "unknown data"}, nil
+	case d.LUN.Content == "", d.LUN.Content == UnknownData:
+		return mount.Content{Description: "unknown data", Mark: d.LUN.Mark}, nil
 	}
 	return mount.Content{
-		FSType: d.LUN.Content, Description: "a filesystem of type " + d.LUN.Content,
+		FSType: d.LUN.Content, Description: "a filesystem of type " + d.LUN.Content, Mark: d.LUN.Mark,
 		Geometry: mount.Geometry{Blocks: uint64(d.LUN.FSSize), Possible: uint64(d.Size)},
 	}, nil
+}
+
+// Mark implements node.Filesystems.
+func (n *Node) Mark(ctx context.Context, device, serial string) error {
+	return n.setMark(ctx, "mark", device, func(string) string { return serial })
+}
+
+// Unmark implements node.Filesystems.
+func (n *Node) Unmark(ctx context.Context, device, serial string) error {
+	return n.setMark(ctx, "unmark", device, func(old string) string { return strings.TrimPrefix(old, serial) })
+}
+
+func (n *Node) setMark(ctx context.Context, effect, device string, change func(old string) string) error {
+	ended, err := failpoint.Begin(ctx, failpoint.Child, effect)
+	if err != nil {
+		return err
+	}
+	defer ended()
+	n.Mu.Lock()
+	defer n.Mu.Unlock()
+	d, err := n.readableDisk(device)
+	if err != nil || change(d.LUN.Mark) == d.LUN.Mark {
+		return err
+	}
+	return n.Effect(effect, func() error {
+		if n.used(d.Number) || d.writeProtected() {
+			n.Violation("%s on a device that is mounted or write-protected", effect)
+		}
+		d.LUN.Mark = change(d.LUN.Mark)
+		return nil
+	})
 }
 
 // Format implements node.Filesystems.

@@ -27,6 +27,7 @@ type LUN struct {
 	WriteProtected bool
 
 	Content      string // "" for a blank disk, a filesystem type, or UnknownData
+	Mark         string // the serial in the mark of an unfinished mkfs
 	UUID         string
 	FSSize       int64
 	Root         volume.Root

@@ -39,11 +39,13 @@ type Site struct {
 	t testing.TB
 	// routerPorts maps the directory of each host to its port for routers.
 	routerPorts map[string]uint16
+	// names maps the directory of each host to its name.
+	names map[string]string
 }
 
 // New returns a site without hosts.
 func New(t testing.TB) *Site {
-	s := &Site{Config: config.Default(), CA: fakeca.New(t), t: t, routerPorts: map[string]uint16{}}
+	s := &Site{Config: config.Default(), CA: fakeca.New(t), t: t, routerPorts: map[string]uint16{}, names: map[string]string{}}
 	s.Config.Mode, s.Config.HostName, s.Config.StateDir = config.Router, "router", t.TempDir()
 	return s
 }
@@ -89,7 +91,7 @@ func (s *Site) hosts() (list config.Hosts) {
 			i := slices.IndexFunc(list, func(h config.Host) bool { return h.Directory() == server })
 			if at := netip.MustParseAddrPort(server); i < 0 {
 				i, list = len(list), append(list, config.Host{
-					Name: fmt.Sprint("host-", len(list)), Address: at.Addr().String(), DirectoryPort: at.Port(), RouterPort: cmp.Or(s.routerPorts[server], at.Port()),
+					Name: cmp.Or(s.names[server], fmt.Sprint("host-", len(list))), Address: at.Addr().String(), DirectoryPort: at.Port(), RouterPort: cmp.Or(s.routerPorts[server], at.Port()),
 				})
 			}
 			list[i].Pools = append(list[i].Pools, config.HostPool{Name: p.Name, Labels: maps.Clone(p.Labels), Zone: p.Zone, Cordoned: p.Cordoned})
@@ -135,7 +137,7 @@ func (s *Site) NewHost(name string, pools ...string) *Host {
 	log := quiet.Logger()
 	h := &Host{TLS: s.Certificate(certs.Host), site: s, directory: server.New(log), forNodes: s.listen(), forRouters: s.listen()}
 	h.Address, h.CallAddress = h.forNodes.Addr().String(), h.forRouters.Addr().String()
-	s.routerPorts[h.Address] = netip.MustParseAddrPort(h.CallAddress).Port()
+	s.names[h.Address], s.routerPorts[h.Address] = name, netip.MustParseAddrPort(h.CallAddress).Port()
 	h.Calls = link.NewServer(h.TLS.RouterServer(), log, grpc.ChainUnaryInterceptor(csi.Interceptor(log, s.Config.OperationTimeout)))
 	for _, pool := range pools {
 		for _, protocol := range []string{volume.NFS, volume.ISCSI} {

@@ -55,7 +55,7 @@ var natives = map[string]native{
 	"overlay":      {def: "on", only: zfs.Filesystem, values: words("on off")},
 	"xattr":        {def: "on", only: zfs.Filesystem, values: words("on off sa dir")},
 	"acltype":      {def: "off", only: zfs.Filesystem, values: words("off noacl posix posixacl nfsv4")},
-	"snapdir":      {def: "hidden", only: zfs.Filesystem, values: words("hidden visible")},
+	"snapdir":      {def: "hidden", only: zfs.Filesystem, values: words("hidden visible disabled")},
 	"dnodesize":    {def: "legacy", only: zfs.Filesystem, values: words("legacy auto 1k 2k 4k 8k 16k")},
 	"recordsize":   {def: "131072", only: zfs.Filesystem, bytes: true},
 	"zoned":        {def: "off", only: zfs.Filesystem, values: words("on off")},

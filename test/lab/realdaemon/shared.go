@@ -47,7 +47,7 @@ func (s *Shared) runAll(pool string, run func() int) (code int, err error) {
 	if s.Before, err = State(s.Pool, dir); err != nil {
 		return 1, err
 	}
-	s.Daemon = &Daemon{Dir: dir, Pool: "p=" + s.Pool.Parent(), Env: []string{"PATH=" + s.Tools + ":" + os.Getenv("PATH")},
+	s.Daemon = &Daemon{Dir: dir, Pool: "p=" + s.Pool.Parent(), Env: []string{"PATH=" + s.Tools + ":" + os.Getenv("PATH"), "TARN_ALLOW_UNSAFE_COUNTERS=true"},
 		// Periodic reconciles would distort the tests' counts.
 		Args: []string{"--reconcile-interval", "12h"}}
 	if err := s.Daemon.Enable(DiskProtocol()); err != nil {

@@ -11,9 +11,9 @@ func TestCapacityTrackingGivesNodesATopology(t *testing.T) {
 	for _, c := range []struct{ values, want string }{
 		{"", "map[]"},
 		{tracking, "map[kubernetes.io/os:linux]"},
-		{tracking + routed(twoHosts), "map[kubernetes.io/os:linux]"},
+		{tracking + twoHosts, "map[kubernetes.io/os:linux]"},
 		{tracking + "nodeConfig: {topology: {rack: a}}", "map[rack:a]"},
-		{tracking + routed("{name: tank, hosts: nas, zone: a}"), "map[]"},
+		{tracking + "pools: []\nhosts: {name: nas, address: 192.0.2.10, pools: {name: tank, zone: a}}", "map[]"},
 	} {
 		if got := fmt.Sprint(load(t, podOfKind(t, validChart(t, c.values), "DaemonSet")).Topology); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.values, got, c.want)

@@ -55,7 +55,7 @@ func readConfig(t *testing.T, text string) (config.Config, error) {
 		t.Fatal(err)
 	}
 	c := config.Default()
-	c.NodeName = "worker-1"
+	c.NodeName, c.HostName = "worker-1", "worker-1"
 	if err := c.Read(path); err != nil {
 		return c, err
 	}
@@ -143,6 +143,7 @@ var settings = map[string]forms{
 	"keyService: {%s}":           {`port: "19806"|port: 0|configMap: a, nodeAccount: b|dir: /a|addresses: 192.0.2.1`, `port: 99999|configMap: ""|nodeAccount: a b|dir: a|addresses: a/b`},
 	"nodeKeyFile: %s":            paths,
 	"deleteForeignSnapshots: %s": booleans,
+	"allowUnsafeCounters: %s":    booleans,
 	"allowUnsafeCloning: %s":     booleans,
 	"defaultKeepDeleted: %s":     {`0|7d|1h|3650d`, `7|59m|3651d`},
 	"closeParents: %s":           booleans,

@@ -82,7 +82,7 @@ func TestTheNotesSayWhyVolumeSnapshotsAreOff(t *testing.T) {
 func TestOnlyAnUpgradeWarnsOfARollback(t *testing.T) {
 	values := "pools: []\n" + listed(innerHost)
 	_, first := withoutCRDs(t, values)
-	files, err := upgraded(t, values, values)
+	files, err := upgradeWith(t, values, values, "")
 	if err != nil || strings.Contains(first, "roll back") || !strings.Contains(files[notesFile], "roll back") {
 		t.Errorf("the first notes are %s, and those of the upgrade are %s: %v", first, files[notesFile], err)
 	}

@@ -48,10 +48,10 @@ func TestASingleMachineRefusesWhatNeedsAnAddress(t *testing.T) {
 
 func TestASingleMachineCanGetARouterButNotLoseIt(t *testing.T) {
 	single, grown := localOnly+listed(singleHost), noPools+listed(innerHost)+"nodeNetworks: 192.0.2.0/24"
-	if _, err := upgraded(t, single, grown); err != nil {
+	if _, err := upgradeWith(t, single, grown, ""); err != nil {
 		t.Error(err)
 	}
-	if _, err := upgraded(t, grown, single); !strings.Contains(fmt.Sprint(err), "keep hosts with their addresses") {
+	if _, err := upgradeWith(t, grown, single, ""); !strings.Contains(fmt.Sprint(err), "keep hosts with their addresses") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -66,7 +66,7 @@ func TestAnUpgradeKeepsTheControllerOfASingleMachine(t *testing.T) {
 		noPools + listed(innerHost) + "nodeNetworks: []":                                                 "set nodeNetworks",
 		localOnly + listed("{name: c, pools: {name: tank}}"):                                             "no Node has that name",
 	} {
-		if _, err := upgraded(t, localOnly+listed(singleHost), to); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := upgradeWith(t, localOnly+listed(singleHost), to, ""); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %q", to, err, want)
 		}
 	}

@@ -38,10 +38,14 @@ func serve(args []string, stdout io.Writer) error {
 	switch {
 	case len(args) >= 4 && (args[0] == "read" || args[0] == "peek"):
 		return read(args[1], Mode(args[2]), args[3:], args[0] == "peek", stdout)
+	case len(args) == 4 && args[0] == "mark":
+		return mark(args[1], Mode(args[2]), args[3])
+	case len(args) == 4 && args[0] == "unmark":
+		return unmark(args[1], Mode(args[2]), args[3])
 	case len(args) == 3 && args[0] == "grow":
 		return grow(args[1], args[2])
 	case len(args) == 3 && args[0] == "trim":
 		return trim(args[1], args[2], stdout)
 	}
-	return errors.New("usage: " + Tool + " read|peek DEVICE direct|cached OFFSET+LENGTH... | grow DIRECTORY BLOCKS | trim DIRECTORY 'MAJOR:MINOR OFFSET+LENGTH'")
+	return errors.New("usage: " + Tool + " read|peek DEVICE direct|cached OFFSET+LENGTH... | mark|unmark DEVICE direct|cached SERIAL | grow DIRECTORY BLOCKS | trim DIRECTORY 'MAJOR:MINOR OFFSET+LENGTH'")
 }

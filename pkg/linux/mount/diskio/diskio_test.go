@@ -2,6 +2,7 @@ package diskio
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -117,4 +118,31 @@ func FuzzParseRegion(f *testing.F) {
 			t.Errorf("%q is %v, then %v, %v", text, r, again, err)
 		}
 	})
+}
+
+func TestUnmarkRemovesOnlyItsOwnMark(t *testing.T) {
+	path, data := randomFile(t, 2*bufferBytes)
+	run := func(args []string, wantMark string) {
+		t.Helper()
+		var out bytes.Buffer
+		if err := errors.Join(serve(args, io.Discard), serve(PeekArgs(path, Cached, Region{0, HeaderBytes}), &out)); err != nil {
+			t.Fatal(err)
+		}
+		if sample, err := ParseSample(out.Bytes()); err != nil || sample.Mark != wantMark {
+			t.Fatalf("after %q, the mark is not %q: %v", args, wantMark, err)
+		}
+	}
+	wantData := func() {
+		t.Helper()
+		if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, data) {
+			t.Fatalf("the disk has other data: %v", err)
+		}
+	}
+	run(UnmarkArgs(path, Cached, "a"), "")
+	wantData()
+	run(MarkArgs(path, Cached, "a"), "a")
+	run(UnmarkArgs(path, Cached, "b"), "a")
+	run(UnmarkArgs(path, Cached, "a"), "")
+	clear(data[len(data)-markBeforeEnd:][:markBytes])
+	wantData()
 }

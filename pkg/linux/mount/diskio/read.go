@@ -50,30 +50,44 @@ func ReadArgs(device string, mode Mode, regions ...Region) []string {
 }
 
 // PeekArgs is like ReadArgs, but the child stops after the first region if that region contains
-// a byte other than zero.
+// a byte other than zero. It also reads the device's mark.
 func PeekArgs(device string, mode Mode, regions ...Region) []string {
 	args := ReadArgs(device, mode, regions...)
 	args[0] = "peek"
 	return args
 }
 
-func read(device string, mode Mode, regions []string, peek bool, to io.Writer) (err error) {
+// device is an open device with a buffer that suits its mode.
+type device struct {
+	*os.File
+	buffer []byte
+}
+
+func open(path string, mode Mode, access int) (*device, error) {
 	flags, known := map[Mode]int{Direct: syscall.O_DIRECT, Cached: 0}[mode]
 	if !known {
-		return fmt.Errorf("mode %q is neither %s nor %s", mode, Direct, Cached)
+		return nil, fmt.Errorf("mode %q is neither %s nor %s", mode, Direct, Cached)
 	}
-	f, err := os.OpenFile(device, os.O_RDONLY|flags, 0)
+	f, err := os.OpenFile(path, access|flags, 0)
+	if err != nil {
+		return nil, err
+	}
+	// O_DIRECT needs aligned memory, and mmap returns whole pages.
+	buffer, err := syscall.Mmap(-1, 0, bufferBytes, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("cannot allocate a buffer: %w", err), f.Close())
+	}
+	return &device{f, buffer}, nil
+}
+
+func (d *device) close() error { return errors.Join(syscall.Munmap(d.buffer), d.Close()) }
+
+func read(path string, mode Mode, regions []string, peek bool, to io.Writer) (err error) {
+	d, err := open(path, mode, os.O_RDONLY)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	// Allocate the buffer with mmap, because O_DIRECT needs aligned memory and mmap returns
-	// whole pages.
-	buffer, err := syscall.Mmap(-1, 0, bufferBytes, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
-	if err != nil {
-		return fmt.Errorf("cannot allocate a buffer: %w", err)
-	}
-	defer func() { err = errors.Join(err, syscall.Munmap(buffer)) }()
+	defer func() { err = errors.Join(err, d.close()) }()
 	var sample Sample
 	for i, text := range regions {
 		r, err := parseRegion(text)
@@ -81,14 +95,19 @@ func read(device string, mode Mode, regions []string, peek bool, to io.Writer) (
 			return err
 		}
 		for at, end := r.Offset, r.Offset+r.Length; at < end; at += bufferBytes {
-			n, err := f.ReadAt(buffer[:min(bufferBytes, end-at)], at)
+			n, err := d.ReadAt(d.buffer[:min(bufferBytes, end-at)], at)
 			if err != nil {
 				return fmt.Errorf("cannot read at byte %d: %w", at+int64(n), err)
 			}
-			sample.add(buffer[:n])
+			sample.add(d.buffer[:n])
 		}
 		if peek && i == 0 && sample.NonZero {
 			break
+		}
+	}
+	if peek {
+		if sample.Mark, _, err = readMark(d); err != nil {
+			return err
 		}
 	}
 	_, err = to.Write(sample.Encode())

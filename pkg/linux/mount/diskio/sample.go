@@ -19,6 +19,8 @@ type Sample struct {
 	Bytes int64
 	// NonZero is true if the data contains a byte other than zero.
 	NonZero bool
+	// Mark is the serial in the mark of an unfinished mkfs, or "".
+	Mark string
 }
 
 var zeros [4096]byte
@@ -37,14 +39,14 @@ func (s *Sample) add(data []byte) {
 // Encode returns the child's output for the sample: the header, followed by a line with the
 // other fields.
 func (s *Sample) Encode() []byte {
-	return []byte(string(s.Header[:]) + strconv.FormatInt(s.Bytes, 10) + " " + strconv.FormatBool(s.NonZero) + "\n")
+	return []byte(string(s.Header[:]) + strconv.FormatInt(s.Bytes, 10) + " " + strconv.FormatBool(s.NonZero) + " " + strconv.Quote(s.Mark) + "\n")
 }
 
 // ParseSample decodes the child's output. It rejects incomplete output.
 func ParseSample(output []byte) (*Sample, error) {
 	s := new(Sample)
 	line := output[copy(s.Header[:], output):]
-	if _, err := fmt.Sscan(string(line), &s.Bytes, &s.NonZero); err != nil || !bytes.Equal(output, s.Encode()) {
+	if _, err := fmt.Sscanf(string(line), "%d %t %q", &s.Bytes, &s.NonZero, &s.Mark); err != nil || !bytes.Equal(output, s.Encode()) {
 		return nil, fmt.Errorf("cannot parse the %d bytes of output from %s: the summary of the disk is incomplete", len(output), Tool)
 	}
 	return s, nil

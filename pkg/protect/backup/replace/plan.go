@@ -138,6 +138,8 @@ func (it Item) subject() string {
 type Service struct {
 	Volumes *controller.Service
 	Backups *backup.Service
+	// HurryStandby is like replica.Service.Hurry. It is nil without replication.
+	HurryStandby func(pool string) string
 }
 
 // job is an Item with the records from which it was made.

@@ -104,10 +104,25 @@ func (s Service) Exchange(ctx context.Context, c Confirmed, progress backup.Prog
 	if err != nil {
 		return nil, err
 	}
+	warnings = append(warnings, s.hurryStandbys(pairs)...)
 	for _, j := range jobs {
 		if j.State == Ready {
 			j.State, j.Warnings, warnings = Replaced, warnings, nil
 		}
 	}
 	return itemsOf(jobs), nil
+}
+
+// hurryStandbys starts a round of each pool, because a promotion before that would bring the former data back.
+func (s Service) hurryStandbys(pairs []exchange.Pair) (warnings []string) {
+	seen := map[string]bool{}
+	for _, pair := range pairs {
+		if pool := pair.ID.Pool; s.HurryStandby != nil && !seen[pool] {
+			seen[pool] = true
+			if host := s.HurryStandby(pool); host != "" {
+				warnings = append(warnings, fmt.Sprintf("the standby on %s has the former data until a round ends, which starts now: `tarn pool sync %s` waits for that", host, pool))
+			}
+		}
+	}
+	return warnings
 }

@@ -85,7 +85,8 @@ func PropertiesOf(d zfs.Dataset) map[string]string {
 			continue
 		}
 		isReset := Resets[name] != "" && (value == Resets[name] || value == "0")
-		if IsCopied(name) && !isReset {
+		isUnknownToOlderZFS := name == "snapdir" && value == zfs.SnapdirDisabled // a local publication sets it again
+		if IsCopied(name) && !isReset && !isUnknownToOlderZFS {
 			properties[name] = value
 		}
 	}

@@ -18,3 +18,13 @@ func TestMountOptionsOfTheParentAreNotCopied(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+// OpenZFS refuses that value before 2.3, which would fail each round to such a standby.
+func TestACopyDoesNotGetADisabledSnapdir(t *testing.T) {
+	for value, want := range map[string]string{"visible": "visible", "disabled": ""} {
+		d := zfs.NewDataset("tank/csi/v", map[string]zfs.Property{"snapdir": {Value: value, Source: "local"}})
+		if got := PropertiesOf(d)["snapdir"]; got != want {
+			t.Errorf("%s became %q", value, got)
+		}
+	}
+}
