@@ -94,7 +94,7 @@ func TestARouterNamesSilentHosts(t *testing.T) {
 	for line, there := range map[string]string{
 		"snapshots --sort age": "snapshots --sort=age", "backup list -n shop": "backup list --namespace=shop", "backup run": "backup run", "protect --all": "protect --all",
 	} {
-		s.fails(line, "a/one", b.machine.Address+" does not answer .*run `tarn "+there+"` there")
+		s.fails(line, "a/one", "host-b does not answer .*run `tarn "+there+"` there")
 	}
 	s.fails("rollback b/x it's;", "run `tarn rollback b/x 'it'.''s;'` there")
 	s.fails("status", "run `tarn status` there", `a +host-a +ONLINE`, "Claims in the readable pools: 1. With snapshots: 1. With a backup: 1. With a standby: 0.", "!No problems")

@@ -158,6 +158,7 @@ func (f *Flags) overlay(c *Config) error {
 		"http-address":             func() { c.HTTPAddress = v.HTTPAddress },
 		"otlp-endpoint":            func() { c.OTLPEndpoint = v.OTLPEndpoint },
 		"events":                   func() { c.Events = v.Events },
+		"allow-unsafe-counters":    func() { c.AllowUnsafeCounters = v.AllowUnsafeCounters },
 		"delete-foreign-snapshots": func() { c.DeleteForeignSnapshots = v.DeleteForeignSnapshots },
 		"default-keep-deleted":     func() { c.DefaultKeepDeleted = v.DefaultKeepDeleted },
 		"operation-timeout":        func() { c.OperationTimeout = v.OperationTimeout },

@@ -36,6 +36,7 @@ var given = map[string]struct{ args, field string }{
 	"volume-metrics-limit":     {"500", "VolumeMetricsLimit"},
 	"http-address":             {"127.0.0.1:9805", "HTTPAddress"},
 	"otlp-endpoint":            {"http://192.0.2.1:4317", "OTLPEndpoint"},
+	"allow-unsafe-counters":    {"true", "AllowUnsafeCounters"},
 	"delete-foreign-snapshots": {"false", "DeleteForeignSnapshots"},
 	"events":                   {"true", "Events"},
 	"controller-endpoint":      {"/run/c.sock", "ControllerEndpoint"}, "ephemeral-pool": {"tank", "Ephemeral.Pool"},

@@ -23,7 +23,7 @@ func (f watchedMkfs) Format(ctx context.Context, device, fsType string, probed m
 	return f.Filesystems.Format(ctx, device, fsType, probed, again)
 }
 
-// In each case the samples of the disk are blank, and the orchestrator repeats the first publish context.
+// In each case the disk has no data, and the orchestrator repeats the first publish context.
 func TestOnlyTheFirstWriterOfANewDiskSkipsZeroing(t *testing.T) {
 	killMkfs := func(e *env, v *vol) {
 		e.crashAt(fakenode.CrashBefore, "mkfs", func() error { return e.stage(v.stageRequest()) })
@@ -59,7 +59,7 @@ func TestOnlyTheFirstWriterOfANewDiskSkipsZeroing(t *testing.T) {
 			var got mount.Content
 			e.s.filesystems = watchedMkfs{e.s.filesystems, &got}
 			must(t, e.stage(v.stageRequest()))
-			if !got.Blank || got.Zeroed != (name == "new") {
+			if got.Description == "" || got.Zeroed != (name == "new") {
 				t.Errorf("mkfs got %+v", got)
 			}
 			if marks, err := os.ReadDir(filepath.Join(e.stateDir, stagerecord.FormattedDir)); err != nil || len(marks) != 1 {

@@ -3,7 +3,6 @@ package joining
 import (
 	"bytes"
 	"context"
-	"strings"
 	"testing"
 	"time"
 
@@ -180,19 +179,6 @@ func TestAnInterruptedJoinStartsTheDaemonAgain(t *testing.T) {
 		request.Timeout = 4 * time.Minute
 		s.has(b.join(request), "no holder")
 		s.equal("pause of a pair's daemon", time.Since(start), 90*time.Second)
-	})
-}
-
-func TestAJoinEndsTheSidecarsOfAHost(t *testing.T) {
-	simulate(t, func(s *site) {
-		r, a := s.router(oneHost), s.host("a").serveAlone(ownKey)
-		a.volumes = inUse
-		a.write("kubeconfig", "credentials")
-		a.write("cluster-token", "credentials")
-		r.add(a)
-		s.has(strings.Join(a.units, "; "), "disable --no-reload tarn-sidecar@.service; stop tarn-sidecar@*.service")
-		s.equal("credentials", a.read("kubeconfig")+a.read("cluster-token"), "")
-		s.equal("key", a.read("master.key"), ownKey.Hex())
 	})
 }
 

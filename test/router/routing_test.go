@@ -50,7 +50,7 @@ func TestOnlyARetiredPoolCountsAsGone(t *testing.T) {
 		_, unpublishErr := r.ControllerUnpublishVolume(t.Context(), &csi.ControllerUnpublishVolumeRequest{VolumeId: "b/v"})
 		_, snapshotErr := r.DeleteSnapshot(t.Context(), &csi.DeleteSnapshotRequest{SnapshotId: "b/v@s"})
 		for _, err := range []error{r.remove("b/v"), unpublishErr, snapshotErr} {
-			wantError(t, err, want, map[codes.Code]string{codes.Unavailable: "add it to router.pools"}[want])
+			wantError(t, err, want, map[codes.Code]string{codes.Unavailable: "add it to hosts"}[want])
 		}
 		s.Config.RetiredPools = []string{"b"}
 	}
@@ -151,8 +151,9 @@ func TestCommandsNameAStandbyThatDoesNotAnswer(t *testing.T) {
 	standby := s.add("standby", "a")
 	standby.Stop()
 	var warnings strings.Builder
-	_, volumesErr := commands.OpenInventory(t.Context(), s.Config, quiet.Logger(), &warnings)
-	_, topErr := commands.OpenRates(t.Context(), s.Config, quiet.Logger(), &warnings)
+	c := s.Joined(t.TempDir())
+	_, volumesErr := commands.OpenInventory(t.Context(), c, quiet.Logger(), &warnings)
+	_, topErr := commands.OpenRates(t.Context(), c, quiet.Logger(), &warnings)
 	must(t, errors.Join(volumesErr, topErr))
 	if got := warnings.String(); strings.Count(got, standby.Address) != 2 || strings.Count(got, "\n") != 2 {
 		t.Errorf("the two commands print:\n%s", got)

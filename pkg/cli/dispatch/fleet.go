@@ -67,18 +67,15 @@ func Open(ctx context.Context, set *hosts.Set, routes map[string]hosts.Route, na
 		pools = append(pools, p)
 		f.Pools, f.unserved[p.Name] = append(f.Pools, p.Name), p.Err
 	}
-	var seen []*hosts.Host
-	for _, machine := range set.Hosts() {
-		if slices.ContainsFunc(seen, machine.Is) {
-			continue // a second address of one machine
-		}
+	machines := set.Hosts()
+	for _, machine := range machines {
 		h := &Host{Name: cmp.Or(nameOf(machine.Server), machine.Name), transport: link.Commands(machine)}
 		for _, p := range pools {
 			if p.Host != nil && p.Host.Is(machine) {
 				h.Served = append(h.Served, p.Name)
 			}
 		}
-		seen, f.Hosts = append(seen, machine), append(f.Hosts, h)
+		f.Hosts = append(f.Hosts, h)
 	}
 	_, errs := each(f.Hosts, func(h *Host) (admin.None, error) { return admin.None{}, h.readInfo(ctx) })
 	for i, h := range f.Hosts {
@@ -88,7 +85,7 @@ func Open(ctx context.Context, set *hosts.Set, routes map[string]hosts.Route, na
 			f.reading[target] = h.Name
 		}
 		for _, p := range pools {
-			if p.Err != nil && h.Err != nil && slices.Contains(p.Hosts, seen[i].Server) {
+			if p.Err != nil && h.Err != nil && slices.Contains(p.Hosts, machines[i].Server) {
 				f.unserved[p.Name] = fault.New(fault.Unavailable, "pool %q is unavailable: %w", p.Name, h.Err)
 			}
 		}

@@ -127,6 +127,7 @@ func TestTheFirstSnapshotOfADiskWaitsForMkfs(t *testing.T) {
 		t.Errorf("a disk that no node has had needs %d commands", commands)
 	}
 	h.MustPublish(rig.To(v, rig.NodeA))
+	rig.Must(t, h.Reconcile(t.Context()))
 	h.check(at(2))
 	h.wantHours()
 	h.work(3, 4)

@@ -91,7 +91,7 @@ func TestNoHistoryLeadsToTheCopy(t *testing.T) {
 func TestRefusalGivesSafeAdviceAndEndsWithTheLastVolume(t *testing.T) {
 	n := newNode(t)
 	n.hear("<nil>", "online exported")
-	n.hear("stopping the pods of its volumes on all nodes, and only then take a:9806 out of directory.servers", "down online:2")
+	n.hear("stopping the pods of its volumes on all nodes, and only then take a:9806 out of the list of hosts", "down online:2")
 	n.wantLocation(hostB, "the pool on b has the GUID 2, but this node has used the pool with the GUID 1")
 	n.staged, n.stagedErr = false, errors.New("a record is damaged")
 	n.hear("a record is damaged", "removed online:2")

@@ -9,7 +9,7 @@ import (
 // Scope is the name of one pool, or AllPools.
 type Scope string
 
-// AllPools is the scope of a subscription to directory.servers.
+// AllPools is the scope of the subscription of a storage host's own node service.
 const AllPools Scope = ""
 
 // Has reports whether a pool is in the scope.

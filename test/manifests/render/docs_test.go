@@ -145,6 +145,7 @@ func TestKubectlIsAskedForWhatThereIs(t *testing.T) {
 			}
 		}
 	}
+	names = append(names, "tarn-controller-token") // an upgrade step deletes this Secret of 0.6.0
 	found := 0
 	commands(t, "kubectl", func(where string, argv []string) {
 		if slices.Index(argv, "tarn") == 0 {

@@ -126,9 +126,5 @@ func (s *Set) whyUnserved(p config.RoutedPool, seen []sighting) (reasons []strin
 	return reasons
 }
 
-// Is reports whether both are the same machine, which can be configured under several addresses.
-func (h *Host) Is(other *Host) bool {
-	return h.Server == other.Server || slices.ContainsFunc(h.Reports, func(r directory.Report) bool {
-		return slices.ContainsFunc(other.Reports, func(o directory.Report) bool { return r.Key == o.Key && r.GUID == o.GUID && r.SameHost(o) })
-	})
-}
+// Is reports whether both describe the same host, perhaps at different times.
+func (h *Host) Is(other *Host) bool { return h.Server == other.Server }

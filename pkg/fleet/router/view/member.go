@@ -17,13 +17,11 @@ type member struct {
 	pools []string
 }
 
-// assign returns each machine once, and gives each pool to at most one of them.
+// assign returns each host, and gives each pool to at most one of them.
 func assign(all []*hosts.Host, pools []hosts.Pool) (members []member) {
 	find := func(h *hosts.Host) int { return slices.IndexFunc(members, func(m member) bool { return m.Is(h) }) }
 	for _, h := range all {
-		if find(h) < 0 {
-			members = append(members, member{Host: h})
-		}
+		members = append(members, member{Host: h})
 	}
 	for _, p := range pools {
 		if h := hostWithPool(all, p); h != nil {

@@ -127,15 +127,6 @@ func TestPagesOfVolumesSpanHosts(t *testing.T) {
 	wantCount(t, get(p, "/?q=PVC-069"), 1, "1 to 3 of 3 that match, of 210", "c/pvc-069")
 }
 
-func TestAHostWithTwoAddressesCountsOnce(t *testing.T) {
-	s := newSite(t)
-	h := s.add("a", directory.Online, pool("tank", 1), pool("other", 1))
-	s.Pool("other").Hosts = []string{strings.Replace(h.Address, "127.0.0.1", "localhost", 1)}
-	if list := s.startRouter().Fleet().Hosts; len(list) != 1 || len(list[0].Pools) != 2 {
-		t.Errorf("got %+v", list)
-	}
-}
-
 // boundVolume is an API server in which tank/pvc-000 is bound to the claim shop/data.
 type boundVolume struct{}
 
