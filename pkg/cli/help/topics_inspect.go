@@ -95,9 +95,8 @@ Without --watch, the exit status is 1 if a server does not answer or if several
 hosts claim one pool.`,
 		examples: `{tarn} directory
 {tarn} directory --watch`,
-		tarn: variant{about: `The command asks each host in the settings directory.servers (--directory-server)
-and directory.pools. A storage host without them asks only itself. The command
-works on nodes too.`},
+		tarn: variant{about: `On a storage host, the command asks the hosts that share a pool with it. On a
+node, it asks each host of the list.`},
 	},
 	"check": {
 		about: `Check the tools, kernel modules, services, pools and exports that a machine needs
