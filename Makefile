@@ -326,6 +326,14 @@ owners: build plugin ## [20 min] Deploy claims with kubectl, Flux and Helm aroun
 	kubernetes=$$(hack/k8s/binaries); tools=$$(hack/owner-tools); TARN_KUBERNETES=$$kubernetes TARN_OWNER_TOOLS=$$tools \
 		CGO_ENABLED=0 $(GO) test -tags owners -count 1 -v -timeout 1h -run '^TestOwners$$/($(SCENARIOS))' ./test/owners
 
+.PHONY: node-loss
+node-loss: build ## [20 min] Lose simulated nodes of a real control plane, and time the moves, without a VM (SCENARIOS=Time selects)
+	kubernetes=$$(hack/k8s/binaries); TARN_KUBERNETES=$$kubernetes CGO_ENABLED=0 $(GO) test -tags nodeloss -count 1 -v -timeout 1h -run '^Test($(SCENARIOS))' ./test/nodeloss
+
+.PHONY: k8s-node-loss
+k8s-node-loss: build plugin ## [30 min] Freeze, cut off and kill a worker of a real cluster under two databases
+	hack/k8s/run node-loss
+
 .PHONY: k8s-nvme
 k8s-nvme: build ## [15 min] Turn NVMe on in a real cluster, and test a dead node and the life of a claim
 	hack/k8s/run nvme

@@ -11,11 +11,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/cli/client"
 	"github.com/tarn-csi/tarn/pkg/cli/dispatch"
 	"github.com/tarn-csi/tarn/pkg/cli/help"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
+	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
 
@@ -34,7 +37,15 @@ func describeCommand() *cobra.Command {
 			}
 			return printAs(out, e, printExplanation)
 		}
-		fleet, err := loadFleet(c, flags)
+		cfg, err := loadConfig(c, flags)
+		if err != nil {
+			return err
+		}
+		problems, problemsErr := client.Problems(c.Context(), cfg)
+		if errors.Is(problemsErr, admin.ErrNotRunning) { // a router's commands need no daemon, and a host's fail next
+			problemsErr = nil
+		}
+		fleet, err := openFleet(c, cfg)
 		if err != nil {
 			return err
 		}
@@ -42,7 +53,12 @@ func describeCommand() *cobra.Command {
 		if d.ID == "" && len(d.History) == 0 && d.HistoryError == "" {
 			return err
 		}
-		return errors.Join(printAs(out, d, func(w io.Writer, d dispatch.Description) error { return printDescription(w, d, time.Now()) }), err)
+		for _, p := range problems {
+			if d.Volume != nil && p.Subject == status.ClaimSubject(d.Volume.Owner.String()) {
+				d.Problems = append(d.Problems, string(p.Reason)+": "+p.Text())
+			}
+		}
+		return errors.Join(printAs(out, d, func(w io.Writer, d dispatch.Description) error { return printDescription(w, d, time.Now()) }), err, problemsErr)
 	}
 	return c
 }
@@ -105,6 +121,9 @@ func stateRows(d dispatch.Description) [][]string {
 		}
 		for _, c := range v.Conditions {
 			rows = append(rows, []string{"Problem:", c.Reason + ": " + c.Message})
+		}
+		for _, text := range d.Problems {
+			rows = append(rows, []string{"Problem:", text})
 		}
 		if v.MissingFiles != "" {
 			rows = append(rows, []string{"Problem:", "it was restored without " + v.MissingFiles})

@@ -5,7 +5,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/kube"
 )
 
@@ -18,11 +17,11 @@ func sidecarTokenCommand() *cobra.Command {
 		Hidden: true,
 		Args:   cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
-			own, err := kube.OpenPodAccount()
+			own, err := kube.Open("")
 			if own == nil {
 				return errors.Join(err, errors.New("cannot reach the Kubernetes API: mount the pod's service account"))
 			}
-			return kube.SidecarToken{API: kube.NewClient(own, "tarn/"+version.Version), Account: args[0], Dir: args[1]}.Write(c.Context())
+			return kube.SidecarToken{API: own, Account: args[0], Dir: args[1]}.Write(c.Context())
 		},
 	}
 }

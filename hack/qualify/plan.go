@@ -110,6 +110,7 @@ var ownPieces = []piece{
 	cluster("k8s").in("test/manifests/chart").core("claims keep their data through snapshots, upgrades and a dead node"),
 	cluster("k8s-rebind").core("a rebuilt cluster gets its data back"),
 	cluster("k8s-local").core("a local volume never has two writers, even with a frozen kubelet"),
+	cluster("k8s-node-loss").in("cmd/kubectl-tarn"),
 	cluster("k8s-move"),
 	cluster("k8s-router").in("cmd/kubectl-tarn"),
 	cluster("k8s-defaults").in("cmd/kubectl-tarn"),

@@ -6,7 +6,6 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/controller"
 	"github.com/tarn-csi/tarn/pkg/controller/provision"
@@ -23,7 +22,6 @@ const (
 
 // cluster is the controller's connection to the Kubernetes API.
 type cluster struct {
-	account *kube.Account
 	client  *kube.Client
 	watcher *kube.DriverWatcher
 	log     logrus.FieldLogger
@@ -38,33 +36,24 @@ func openCluster(c config.Config, log logrus.FieldLogger) *cluster {
 	if c.Mode == config.Node {
 		return nil
 	}
-	account, err := openAccount(c)
+	client, err := kube.Open(c.Kubeconfig)
 	if err != nil {
 		log.WithError(err).Warn("no access to the Kubernetes API: events and the CSIDriver check are disabled")
 	}
-	if account == nil {
+	if client == nil {
 		return nil
 	}
-	return newCluster(account, c, log)
+	return newCluster(client, c, log)
 }
 
-func openAccount(c config.Config) (*kube.Account, error) {
-	if c.Kubeconfig != "" {
-		return kube.OpenKubeconfig(c.Kubeconfig)
-	}
-	return kube.OpenPodAccount()
-}
-
-func newCluster(account *kube.Account, c config.Config, log logrus.FieldLogger) *cluster {
-	client := kube.NewClient(account, "tarn/"+version.Version)
+func newCluster(client *kube.Client, c config.Config, log logrus.FieldLogger) *cluster {
 	object := kube.NewDriverWatcher(kube.DriverConfig{Driver: c.DriverName, Ephemeral: c.Ephemeral.Pool != "", API: client, Log: log})
-	return &cluster{account: account, client: client, watcher: object, log: log}
+	return &cluster{client: client, watcher: object, log: log}
 }
 
 // run watches the CSIDriver object and manages the CHAP keys until ctx is canceled.
 func (k *cluster) run(ctx context.Context) {
-	defer k.account.Close() //nolint:errcheck // nothing was written
-	defer k.client.Close()
+	defer k.client.Close() //nolint:errcheck // nothing was written
 	var work sync.WaitGroup
 	work.Go(func() { k.watcher.Run(ctx) })
 	if k.keeper != nil {

@@ -18,8 +18,8 @@ import (
 // watchFacts starts the loops that look for harm to the data, which no call and no reconcile would notice.
 func (d *daemon) watchFacts(background context.Context) error {
 	d.watchLosses(background)
-	if d.volumes == nil {
-		return nil
+	if err := d.watchNodes(background); err != nil || d.volumes == nil {
+		return err
 	}
 	client, err := zfs.New(d.runner, d.cfg.OperationTimeout)
 	if err != nil {

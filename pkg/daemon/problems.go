@@ -59,7 +59,7 @@ func (d *daemon) startEvents(background context.Context) {
 	if k8s == nil || !d.cfg.Events {
 		return
 	}
-	pod := kube.Reference{APIVersion: "v1", Kind: "Pod", Namespace: k8s.account.Namespace, Name: os.Getenv(podName), UID: os.Getenv(podUID)}
+	pod := kube.Reference{APIVersion: "v1", Kind: "Pod", Namespace: k8s.client.Namespace, Name: os.Getenv(podName), UID: os.Getenv(podUID)}
 	d.log.WithField("pod", pod.Name).Info("reporting conditions as Kubernetes events")
 	recorder := kube.NewRecorder(kube.RecorderConfig{Driver: d.cfg.DriverName, Pod: pod, API: k8s.client, Findings: d.findings, OnSend: d.mon.metrics.Events(), Log: d.log})
 	d.work.Go(func() error { recorder.Run(background); return nil })

@@ -6,6 +6,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/diagnose/check"
 	"github.com/tarn-csi/tarn/pkg/diagnose/lost"
 	"github.com/tarn-csi/tarn/pkg/fleet/link"
+	"github.com/tarn-csi/tarn/pkg/fleet/router"
 	"github.com/tarn-csi/tarn/pkg/fleet/router/view"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/protect/backup"
@@ -44,6 +45,7 @@ func (d *daemon) handleView(on *link.Server) *view.Source {
 	state.CSIDriver, state.NodeStats, state.Trims, state.Locations, state.DirectoryServer = nil, nil, nil, nil, nil // they do not describe the storage
 	source := &view.Source{State: state, Inventory: d.volumes.Observer().PoolInventory, Claims: kube.NewClaimQueue(claimRecords(d.volumes)), Relay: &d.relay}
 	source.Handle(on)
+	router.HandleNodeAccess(on, d.volumes.Publisher().NodeAccess)
 	view.HandleLost(on, lost.Host{Volumes: d.volumes}.Find)
 	check.Handle(on, d.cfg, d.backupCheck, d.runner, func(ctx context.Context, target string) ([]string, error) {
 		r, err := d.backups.Review(ctx, backup.Scope{Target: target}, nil)

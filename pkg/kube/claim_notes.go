@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+
+	coordinationv1 "k8s.io/api/coordination/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // noteKey is both a label of a note's Lease, with the driver's name, and an annotation, with the Note.
@@ -30,10 +33,10 @@ func (c Cluster) noteName(claim string) string {
 
 // Notes returns the valid notes of the driver.
 func (c Cluster) Notes(ctx context.Context) (all []Note, _ error) {
-	list, _, err := listAll[lease](ctx, c.API, c.API.leases(), noteKey+"="+c.Driver)
+	list, _, err := ListAll[*coordinationv1.Lease](ctx, c.API.leases().List, metav1.ListOptions{LabelSelector: noteKey + "=" + c.Driver})
 	for _, l := range list {
 		var n Note
-		if json.Unmarshal([]byte(l.Metadata.Annotations[noteKey]), &n) == nil && c.noteName(n.Claim) == l.Metadata.Name {
+		if json.Unmarshal([]byte(l.Annotations[noteKey]), &n) == nil && c.noteName(n.Claim) == l.Name {
 			all = append(all, n)
 		}
 	}
@@ -46,16 +49,15 @@ func (c Cluster) SaveNote(ctx context.Context, n Note) error {
 	if err != nil {
 		return err
 	}
-	meta := storedMeta{objectMeta: objectMeta{Name: c.noteName(n.Claim)}, Labels: map[string]string{noteKey: c.Driver}, Annotations: map[string]string{noteKey: string(text)}}
-	err = c.API.Create(ctx, c.API.leases(), map[string]any{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": meta}, nil)
+	meta := metav1.ObjectMeta{Name: c.noteName(n.Claim), Labels: map[string]string{noteKey: c.Driver}, Annotations: map[string]string{noteKey: string(text)}}
+	_, err = c.API.leases().Create(ctx, &coordinationv1.Lease{ObjectMeta: meta}, metav1.CreateOptions{})
 	if StatusCode(err) == http.StatusConflict {
-		return c.API.Patch(ctx, c.API.leases()+"/"+meta.Name, lease{meta}, nil)
+		_, err = merge(ctx, c.API.leases(), meta.Name, map[string]any{"metadata": meta})
 	}
 	return err
 }
 
 // DeleteNote removes the note of a claim, if it has one.
 func (c Cluster) DeleteNote(ctx context.Context, claim string) error {
-	options := map[string]string{"apiVersion": "v1", "kind": "DeleteOptions"}
-	return ignoreStatus(c.API.do(ctx, http.MethodDelete, c.API.leases()+"/"+c.noteName(claim), "application/json", options, nil), http.StatusNotFound)
+	return IgnoreStatus(c.API.leases().Delete(ctx, c.noteName(claim), metav1.DeleteOptions{}), http.StatusNotFound)
 }

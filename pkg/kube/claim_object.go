@@ -2,9 +2,13 @@ package kube
 
 import (
 	"cmp"
+	"encoding/json"
 	"regexp"
 	"slices"
 	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // Claim is a PersistentVolumeClaim.
@@ -24,16 +28,6 @@ type Claim struct {
 // SelectedNode returns the Node that the scheduler has chosen for the claim's first pod. It is empty with immediate binding.
 func (c Claim) SelectedNode() string { return c.Annotations["volume.kubernetes.io/selected-node"] }
 
-type claimObject struct {
-	Metadata struct {
-		Namespace, Name, UID, ResourceVersion, DeletionTimestamp string
-		Labels, Annotations                                      map[string]string
-		OwnerReferences                                          []Reference
-		ManagedFields                                            []struct{ FieldsV1 managedFields }
-	}
-	Spec struct{ VolumeName string }
-}
-
 // managedFields lists what one tool has set. See https://kubernetes.io/docs/reference/using-api/server-side-apply/.
 type managedFields struct {
 	Metadata struct {
@@ -42,10 +36,14 @@ type managedFields struct {
 	Spec *struct{} `json:"f:spec"`
 }
 
-func (o claimObject) addedAnnotations() (keys []string) {
-	for _, tool := range o.Metadata.ManagedFields {
-		for field := range tool.FieldsV1.Metadata.Annotations {
-			if key, isKey := strings.CutPrefix(field, "f:"); isKey && tool.FieldsV1.Spec == nil {
+func addedAnnotations(o *corev1.PersistentVolumeClaim) (keys []string) {
+	for _, tool := range o.ManagedFields {
+		var fields managedFields
+		if tool.FieldsV1 == nil || json.Unmarshal(tool.FieldsV1.GetRawBytes(), &fields) != nil || fields.Spec != nil {
+			continue
+		}
+		for field := range fields.Metadata.Annotations {
+			if key, isKey := strings.CutPrefix(field, "f:"); isKey {
 				keys = append(keys, key)
 			}
 		}
@@ -53,21 +51,21 @@ func (o claimObject) addedAnnotations() (keys []string) {
 	return keys
 }
 
-func (o claimObject) claim(driver string) Claim {
-	m := o.Metadata
+func claimOf(o *corev1.PersistentVolumeClaim, driver string) Claim {
 	return Claim{
-		Reference: Reference{"v1", "PersistentVolumeClaim", m.Namespace, m.Name, m.UID}, Annotations: m.Annotations, BelongsToPod: o.belongsToPod(),
-		HasVolume:  o.Spec.VolumeName != "" && cmp.Or(m.Annotations["volume.kubernetes.io/storage-provisioner"], driver) == driver,
-		VolumeName: o.Spec.VolumeName, AddedAnnotations: o.addedAnnotations(),
+		Reference: Reference{"v1", "PersistentVolumeClaim", o.Namespace, o.Name, string(o.UID)}, Annotations: o.Annotations, BelongsToPod: belongsToPod(o),
+		HasVolume:  o.Spec.VolumeName != "" && cmp.Or(o.Annotations["volume.kubernetes.io/storage-provisioner"], driver) == driver,
+		VolumeName: o.Spec.VolumeName, AddedAnnotations: addedAnnotations(o),
 	}
 }
 
-func (o claimObject) belongsToPod() bool {
-	m := o.Metadata
-	isScratch := m.Labels["app"] == "containerized-data-importer" && strings.HasSuffix(m.Name, "-scratch")
+func belongsToPod(o *corev1.PersistentVolumeClaim) bool {
+	isScratch := o.Labels["app"] == "containerized-data-importer" && strings.HasSuffix(o.Name, "-scratch")
 	// A pod of a StatefulSet can own its claims too, but their names end with the pod's.
-	isOwner := func(r Reference) bool { return r.Kind == "Pod" && (isScratch || strings.HasPrefix(m.Name, r.Name+"-")) }
-	return slices.ContainsFunc(m.OwnerReferences, isOwner) || cloneSource.MatchString(m.Name)
+	isOwner := func(r metav1.OwnerReference) bool {
+		return r.Kind == "Pod" && (isScratch || strings.HasPrefix(o.Name, r.Name+"-"))
+	}
+	return slices.ContainsFunc(o.OwnerReferences, isOwner) || cloneSource.MatchString(o.Name)
 }
 
 const uidPattern = `([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})`

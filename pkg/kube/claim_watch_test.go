@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
+
+	corev1 "k8s.io/api/core/v1"
 )
 
 func TestOnlyWorkingSpaceBelongsToAPod(t *testing.T) {
@@ -26,26 +28,26 @@ func TestOnlyWorkingSpaceBelongsToAPod(t *testing.T) {
 		`"name": "my-scratch", ` + importer:                                                                    false,
 		`"name": "my-scratch", ` + cdi + `, "ownerReferences": [{"kind": "DataVolume", "name": "my-scratch"}]`: false,
 	} {
-		var o claimObject
+		var o corev1.PersistentVolumeClaim
 		must(t, json.Unmarshal([]byte(`{"metadata": {`+metadata+"}}"), &o))
-		if o.claim("tarn").BelongsToPod != want {
+		if claimOf(&o, "tarn").BelongsToPod != want {
 			t.Errorf("%s: want %t", metadata, want)
 		}
 	}
 }
 
 func TestAWatchReportsChangesInOrder(t *testing.T) {
-	api, _ := inMemory(t, func(w http.ResponseWriter, r *http.Request) {
+	api := fakeClient(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.FormValue("resourceVersion") != "7" || r.FormValue("timeoutSeconds") != "300" {
 			t.Errorf("the request is %s", r.URL)
 		}
-		io.WriteString(w, `{"type":"ADDED","object":{"metadata":{"uid":"a","resourceVersion":"8"},"status":{"phase":"Pending"}}}
-{"type":"MODIFIED","object":{"metadata":{"uid":"a","resourceVersion":"9","deletionTimestamp":"2026-01-01T00:00:00Z"},"spec":{"volumeName":"v"}}}
-{"type":"DELETED","object":{"metadata":{"uid":"b","resourceVersion":"10","annotations":{"volume.kubernetes.io/storage-provisioner":"other"}},"spec":{"volumeName":"w"}}}
-{"type":"BOOKMARK","object":{"metadata":{"resourceVersion":"11"}}}
-{"type":"ERROR","object":{"kind":"Status","metadata":{},"status":"Failure","message":"too old resource version","reason":"Expired","code":410}}
+		io.WriteString(w, `{"type":"ADDED","object":{"apiVersion":"v1","kind":"PersistentVolumeClaim","metadata":{"uid":"a","resourceVersion":"8"},"status":{"phase":"Pending"}}}
+{"type":"MODIFIED","object":{"apiVersion":"v1","kind":"PersistentVolumeClaim","metadata":{"uid":"a","resourceVersion":"9","deletionTimestamp":"2026-01-01T00:00:00Z"},"spec":{"volumeName":"v"}}}
+{"type":"DELETED","object":{"apiVersion":"v1","kind":"PersistentVolumeClaim","metadata":{"uid":"b","resourceVersion":"10","annotations":{"volume.kubernetes.io/storage-provisioner":"other"}},"spec":{"volumeName":"w"}}}
+{"type":"BOOKMARK","object":{"apiVersion":"v1","kind":"PersistentVolumeClaim","metadata":{"resourceVersion":"11"}}}
+{"type":"ERROR","object":{"apiVersion":"v1","kind":"Status","metadata":{},"status":"Failure","message":"too old resource version","reason":"Expired","code":410}}
 `)
-	})
+	}))
 	var got []string
 	err := Cluster{api, "tarn"}.WatchClaims(t.Context(), "7", func(c ClaimChange) {
 		got = append(got, fmt.Sprint(c.Version, " ", c.UID, " ", c.HasVolume, c.IsGone))
@@ -56,7 +58,7 @@ func TestAWatchReportsChangesInOrder(t *testing.T) {
 }
 
 func TestEachDriverHasOneNoteForAClaim(t *testing.T) {
-	api, _ := inMemory(t, new(fakekube.Cluster).ServeHTTP)
+	api := fakeClient(t, new(fakekube.Cluster))
 	ours, theirs := Cluster{api, "tarn"}, Cluster{api, "other"}
 	n := Note{Claim: "shop/data", From: "a", Value: "empty", Time: time.Unix(1, 0).UTC()}
 	must(t, theirs.SaveNote(t.Context(), n))
@@ -75,7 +77,7 @@ func TestEachDriverHasOneNoteForAClaim(t *testing.T) {
 
 func TestAClaimGetsEachMessageOnce(t *testing.T) {
 	cluster := new(fakekube.Cluster)
-	api, _ := inMemory(t, cluster.ServeHTTP)
+	api := fakeClient(t, cluster)
 	for _, message := range []string{"one", "two", "one"} {
 		must(t, Cluster{api, "tarn"}.RecordEvent(t.Context(), Claim{Reference: Reference{Namespace: "shop", Name: "data"}}, ReasonEarlierVolume, message))
 	}
@@ -85,11 +87,11 @@ func TestAClaimGetsEachMessageOnce(t *testing.T) {
 }
 
 func TestAnAnnotationIsAddedIfItsToolHasNotWrittenTheSpec(t *testing.T) {
-	var o claimObject
+	var o corev1.PersistentVolumeClaim
 	err := json.Unmarshal([]byte(`{"metadata": {"managedFields": [
 		{"manager": "kustomize-controller", "fieldsV1": {"f:metadata": {"f:annotations": {"f:in-git": {}}}, "f:spec": {"f:accessModes": {}}}},
 		{"manager": "kubectl-annotate", "fieldsV1": {"f:metadata": {"f:annotations": {".": {}, "f:by-hand": {}}}}}]}}`), &o)
-	if got := o.claim("zfs"); err != nil || !slices.Equal(got.AddedAnnotations, []string{"by-hand"}) {
+	if got := claimOf(&o, "zfs"); err != nil || !slices.Equal(got.AddedAnnotations, []string{"by-hand"}) {
 		t.Errorf("got %+v and %v", got, err)
 	}
 }

@@ -12,6 +12,9 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 const (
@@ -24,11 +27,6 @@ const (
 	shortClaimInterval = 30 * time.Second
 )
 
-// Getter reads objects from the API server.
-type Getter interface {
-	Get(ctx context.Context, path string, into any) error
-}
-
 // boundVolume is the state of a PersistentVolume in the cluster.
 type boundVolume struct {
 	Reference
@@ -38,7 +36,7 @@ type boundVolume struct {
 
 // readVolume returns the PersistentVolume of a volume. The second result is false if no
 // PersistentVolume has the recorded name, or if it belongs to another volume.
-func readVolume(ctx context.Context, api Getter, driver string, v report.Entry) (boundVolume, bool, error) {
+func readVolume(ctx context.Context, api *Client, driver string, v report.Entry) (boundVolume, bool, error) {
 	name := v.Owner.Volume
 	if name == "" {
 		_, name, _ = strings.Cut(v.ID, "/") // the provisioner uses the PersistentVolume's name
@@ -46,29 +44,13 @@ func readVolume(ctx context.Context, api Getter, driver string, v report.Entry) 
 	if !objectName.MatchString(name) {
 		return boundVolume{}, false, nil
 	}
-	var pv struct {
-		Metadata objectMeta `json:"metadata"`
-		Spec     struct {
-			CSI struct {
-				Driver       string `json:"driver"`
-				VolumeHandle string `json:"volumeHandle"`
-			} `json:"csi"`
-			ClaimRef Reference `json:"claimRef"`
-		} `json:"spec"`
-		Status struct {
-			Phase string `json:"phase"`
-		} `json:"status"`
+	pv, err := api.Core.PersistentVolumes().Get(ctx, name, metav1.GetOptions{})
+	if err != nil || VolumeID(pv, driver) != v.ID {
+		return boundVolume{}, false, IgnoreStatus(err, http.StatusNotFound)
 	}
-	err := api.Get(ctx, volumesPath+name, &pv)
-	if StatusCode(err) == http.StatusNotFound {
-		return boundVolume{}, false, nil
-	}
-	if err != nil || pv.Spec.CSI.Driver != driver || pv.Spec.CSI.VolumeHandle != v.ID {
-		return boundVolume{}, false, err
-	}
-	found := boundVolume{Reference: Reference{APIVersion: "v1", Kind: "PersistentVolume", Name: name, UID: pv.Metadata.UID}}
-	if claim := pv.Spec.ClaimRef; pv.Status.Phase == "Bound" && objectName.MatchString(claim.Name) && objectName.MatchString(claim.Namespace) {
-		found.claim = Reference{APIVersion: "v1", Kind: "PersistentVolumeClaim", Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID}
+	found := boundVolume{Reference: Reference{APIVersion: "v1", Kind: "PersistentVolume", Name: name, UID: string(pv.UID)}}
+	if claim := pv.Spec.ClaimRef; pv.Status.Phase == corev1.VolumeBound && claim != nil && objectName.MatchString(claim.Name) && objectName.MatchString(claim.Namespace) {
+		found.claim = Reference{APIVersion: "v1", Kind: "PersistentVolumeClaim", Namespace: claim.Namespace, Name: claim.Name, UID: string(claim.UID)}
 	}
 	return found, true, nil
 }
@@ -84,7 +66,7 @@ type ClaimRecords interface {
 // the real claim. No CSI call shows that change.
 type ClaimTracker struct {
 	Driver  string
-	API     Getter
+	API     *Client
 	Volumes ClaimRecords
 	Log     logrus.FieldLogger
 
@@ -169,7 +151,7 @@ func (t *ClaimTracker) check(ctx context.Context, v report.Entry) (time.Duration
 }
 
 // ReadBinding returns the current claim of a volume. The field Claim is empty if no claim is bound.
-func ReadBinding(ctx context.Context, api Getter, driver string, v report.Entry) (report.Binding, error) {
+func ReadBinding(ctx context.Context, api *Client, driver string, v report.Entry) (report.Binding, error) {
 	pv, _, err := readVolume(ctx, api, driver, v)
 	return report.Binding{VolumeID: v.ID, UUID: v.UUID, Namespace: pv.claim.Namespace, Claim: pv.claim.Name, PersistentVolume: pv.Name}, err
 }

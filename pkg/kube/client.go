@@ -1,216 +1,133 @@
 package kube
 
 import (
-	"bytes"
-	"context"
-	"crypto/tls"
-	"crypto/x509"
-	"encoding/json"
+	"cmp"
 	"errors"
 	"fmt"
-	"io"
+	"io/fs"
 	"net"
 	"net/http"
-	"sync"
+	"os"
+	"strings"
 	"time"
+
+	"k8s.io/apimachinery/pkg/runtime"
+	utilnet "k8s.io/apimachinery/pkg/util/net"
+	"k8s.io/client-go/dynamic"
+	authenticationv1 "k8s.io/client-go/kubernetes/typed/authentication/v1"
+	authorizationv1 "k8s.io/client-go/kubernetes/typed/authorization/v1"
+	coordinationv1 "k8s.io/client-go/kubernetes/typed/coordination/v1"
+	corev1 "k8s.io/client-go/kubernetes/typed/core/v1"
+	storagev1 "k8s.io/client-go/kubernetes/typed/storage/v1"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/tarn-csi/tarn/pkg/base/version"
 )
 
 const (
-	// requestTimeout limits one request, including reading the response.
+	// accountDir is where a kubelet mounts a pod's service account.
+	accountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
+	// requestTimeout limits each request except a watch.
 	requestTimeout = 10 * time.Second
-	// pingInterval is how long a connection can be silent before a ping, and how long the ping can take.
-	// A request that times out does not close an HTTP/2 connection.
-	pingInterval = 15 * time.Second
-	// maxResponseBytes limits the size of a response. Every Kubernetes object fits, because etcd
-	// limits objects to 1.5 MiB.
-	maxResponseBytes = 4 << 20
 )
 
-var errTooLarge = errors.New("the response exceeds 4 MiB")
-
-// MergePatch is the content type of a JSON merge patch (RFC 7386).
-const MergePatch = "application/merge-patch+json"
-
-// Error is an API response with a status other than 2xx.
-type Error struct {
-	// Code is the HTTP status code.
-	Code int
-	// Message is the server's error message.
-	Message string
-	// Causes lists the reasons in the status details, such as NamespaceTerminating.
-	Causes []string
-
-	retryAfter string
+// Groups has a client for each API group that Tarn uses. A whole clientset would link those of all others too.
+type Groups struct {
+	Core           corev1.CoreV1Interface
+	Storage        storagev1.StorageV1Interface
+	Coordination   coordinationv1.CoordinationV1Interface
+	Authentication authenticationv1.AuthenticationV1Interface
+	Authorization  authorizationv1.AuthorizationV1Interface
+	Custom         dynamic.Interface
 }
 
-func (e *Error) Error() string {
-	return fmt.Sprintf("the API server returned %d: %s", e.Code, e.Message)
-}
-
-// StatusCode returns the HTTP status code if err is an *Error, and 0 otherwise.
-func StatusCode(err error) int {
-	if e, ok := errors.AsType[*Error](err); ok {
-		return e.Code
-	}
-	return 0
-}
-
-// Client sends requests to the API server. It is safe for concurrent use.
+// Client connects to the API server on first use. It is safe for concurrent use.
 type Client struct {
-	account *Account
-	agent   string
+	Groups
+	// Watches has no timeout.
+	Watches Groups
+	// Namespace is that of Tarn's pods.
+	Namespace string
 
-	mu        sync.Mutex
-	authority string // the CA certificates that transport trusts
-	transport *http.Transport
+	config    *rest.Config
+	transport http.RoundTripper
+	// account is the directory of a pod's service account, or nil.
+	account *os.File
 }
 
-// NewClient returns a client that connects on first use and sends agent as its User-Agent.
-func NewClient(a *Account, agent string) *Client { return &Client{account: a, agent: agent} }
-
-// Close closes the connections that are idle.
-func (c *Client) Close() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.transport != nil {
-		c.transport.CloseIdleConnections()
+// Open returns the client of a kubeconfig. If the path is empty, it uses the pod's service account, and returns
+// nil outside a pod. Call it before hostroot.Enter.
+func Open(kubeconfig string) (*Client, error) {
+	if kubeconfig == "" {
+		return OpenAccount(accountDir, os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT"))
 	}
+	file := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(&clientcmd.ClientConfigLoadingRules{ExplicitPath: kubeconfig}, nil)
+	config, err := file.ClientConfig()
+	namespace, _, namespaceErr := file.Namespace()
+	if err := cmp.Or(err, namespaceErr); err != nil {
+		return nil, fmt.Errorf("cannot read the kubeconfig: %w", err)
+	}
+	return New(config, namespace)
 }
 
-// Get reads the object at a path.
-func (c *Client) Get(ctx context.Context, path string, into any) error {
-	return c.do(ctx, http.MethodGet, path, "", nil, into)
+// OpenAccount returns the client of the service account whose files are in dir. The result is nil if dir does not
+// exist, or if the API server's host or port is empty.
+func OpenAccount(dir, host, port string) (*Client, error) {
+	if host == "" || port == "" {
+		return nil, nil
+	}
+	account, err := os.Open(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot open the service account: %w", err)
+	}
+	// client-go rereads the token and the CA by their paths. After a chroot, only the descriptor leads to the pod's files.
+	dir = fmt.Sprint("/proc/self/fd/", account.Fd())
+	config := &rest.Config{Host: "https://" + net.JoinHostPort(host, port), BearerTokenFile: dir + "/token"}
+	config.CAFile = dir + "/ca.crt"
+	namespace, err := os.ReadFile(dir + "/namespace")
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("cannot read the service account: %w", err), account.Close())
+	}
+	c, err := New(config, strings.TrimSpace(string(namespace)))
+	if err != nil {
+		return nil, errors.Join(err, account.Close())
+	}
+	c.account = account
+	return c, nil
 }
 
-// Create creates an object in the collection at path.
-func (c *Client) Create(ctx context.Context, path string, object, into any) error {
-	return c.do(ctx, http.MethodPost, path, "application/json", object, into)
+// New returns a client, and takes ownership of config.
+func New(config *rest.Config, namespace string) (c *Client, err error) {
+	config.UserAgent, config.QPS = "tarn/"+version.Version, -1 // the API server shares its capacity by itself
+	config.ContentType, config.AcceptContentTypes = runtime.ContentTypeJSON, runtime.ContentTypeProtobuf+", "+runtime.ContentTypeJSON
+	config.WarningHandler = rest.NoWarnings{}
+	c = &Client{Namespace: namespace, config: config}
+	if c.transport, err = rest.TransportFor(config); err != nil {
+		return nil, fmt.Errorf("cannot use the credentials for the API server: %w", err)
+	}
+	return c, errors.Join(c.Groups.connect(config, &http.Client{Transport: c.transport, Timeout: requestTimeout}), c.Watches.connect(config, &http.Client{Transport: c.transport}))
 }
 
-// Patch changes fields of the object at a path.
-func (c *Client) Patch(ctx context.Context, path string, fields, into any) error {
-	return c.do(ctx, http.MethodPatch, path, MergePatch, fields, into)
+func (g *Groups) connect(config *rest.Config, over *http.Client) error {
+	var errs [6]error
+	g.Core, errs[0] = corev1.NewForConfigAndClient(config, over)
+	g.Storage, errs[1] = storagev1.NewForConfigAndClient(config, over)
+	g.Coordination, errs[2] = coordinationv1.NewForConfigAndClient(config, over)
+	g.Authentication, errs[3] = authenticationv1.NewForConfigAndClient(config, over)
+	g.Authorization, errs[4] = authorizationv1.NewForConfigAndClient(config, over)
+	g.Custom, errs[5] = dynamic.NewForConfigAndClient(config, over)
+	return errors.Join(errs[:]...)
 }
 
-// send sends a request once, authenticated with the service account's current token. It decodes the
-// response into the last argument, unless that argument is nil. A status other than 2xx is
-// returned as an *Error.
-func (c *Client) send(ctx context.Context, method, path, contentType string, body, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	response, err := c.open(ctx, method, path, contentType, body)
-	if err != nil {
-		return err
+// Close closes the idle connections and the service account.
+func (c *Client) Close() error {
+	utilnet.CloseIdleConnectionsFor(c.transport)
+	if c.account == nil {
+		return nil
 	}
-	defer response.Close() //nolint:errcheck // the body is only read
-	raw, err := io.ReadAll(io.LimitReader(response, maxResponseBytes+1))
-	switch {
-	case err != nil, into == nil:
-	case len(raw) > maxResponseBytes:
-		err = errTooLarge
-	default:
-		err = json.Unmarshal(raw, into)
-	}
-	if err != nil {
-		return fmt.Errorf("%s %s: %w", method, path, err)
-	}
-	return nil
-}
-
-// open sends a request, and returns the body of a response with the status 2xx.
-func (c *Client) open(ctx context.Context, method, path, contentType string, body any) (io.ReadCloser, error) {
-	transport, err := c.currentTransport()
-	if err != nil {
-		return nil, err
-	}
-	token, err := c.account.read(c.account.tokenFile)
-	if err != nil {
-		return nil, err
-	}
-	var content io.Reader
-	if body != nil {
-		raw, err := json.Marshal(body)
-		if err != nil {
-			return nil, err
-		}
-		content = bytes.NewReader(raw)
-	}
-	request, err := http.NewRequestWithContext(ctx, method, "https://"+c.account.address+path, content)
-	if err != nil {
-		return nil, err
-	}
-	request.Header.Set("Authorization", "Bearer "+token)
-	request.Header.Set("Accept", "application/json")
-	request.Header.Set("User-Agent", c.agent)
-	if contentType != "" {
-		request.Header.Set("Content-Type", contentType)
-	}
-	// Use the transport directly. An http.Client would follow redirects, which could leak the
-	// bearer token.
-	resp, err := transport.RoundTrip(request)
-	if err != nil {
-		return nil, fmt.Errorf("%s %s: %w", method, path, err)
-	}
-	if resp.StatusCode/100 == 2 {
-		return resp.Body, nil
-	}
-	defer resp.Body.Close() //nolint:errcheck // the body is only read
-	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
-	if err != nil {
-		return nil, fmt.Errorf("%s %s: %w", method, path, err)
-	}
-	return nil, parseError(resp, raw)
-}
-
-// parseError converts the Status object of a failed response to an *Error.
-func parseError(resp *http.Response, raw []byte) error {
-	var status struct {
-		Message string `json:"message"`
-		Details struct {
-			Causes []struct {
-				Reason string `json:"reason"`
-			} `json:"causes"`
-		} `json:"details"`
-	}
-	e := &Error{Code: resp.StatusCode, Message: http.StatusText(resp.StatusCode), retryAfter: resp.Header.Get("Retry-After")}
-	if json.Unmarshal(raw, &status) == nil && status.Message != "" {
-		e.Message = status.Message
-		for _, c := range status.Details.Causes {
-			e.Causes = append(e.Causes, c.Reason)
-		}
-	}
-	return e
-}
-
-// currentTransport returns a transport that trusts the account's CA. It creates a new
-// transport when the CA has been rotated.
-func (c *Client) currentTransport() (*http.Transport, error) {
-	authority, err := c.account.read(c.account.caFile)
-	if err != nil {
-		return nil, err
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.transport != nil && authority == c.authority {
-		return c.transport, nil
-	}
-	trusted := x509.NewCertPool()
-	if !trusted.AppendCertsFromPEM([]byte(authority)) {
-		return nil, errors.New("the service account's ca.crt contains no certificate")
-	}
-	if c.transport != nil {
-		c.transport.CloseIdleConnections()
-	}
-	c.authority = authority
-	c.transport = &http.Transport{
-		TLSClientConfig:     &tls.Config{RootCAs: trusted, MinVersion: tls.VersionTLS12},
-		ForceAttemptHTTP2:   true,
-		MaxIdleConnsPerHost: 1,
-		IdleConnTimeout:     time.Minute,
-		HTTP2:               &http.HTTP2Config{SendPingTimeout: pingInterval, PingTimeout: pingInterval, WriteByteTimeout: pingInterval},
-		// net/http continues to connect after the request has ended.
-		DialContext:         (&net.Dialer{Timeout: requestTimeout}).DialContext,
-		TLSHandshakeTimeout: requestTimeout,
-	}
-	return c.transport, nil
+	return c.account.Close()
 }

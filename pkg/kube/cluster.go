@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/fault"
 	"github.com/tarn-csi/tarn/pkg/volume"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // The reasons of the events of a rebind.
@@ -36,12 +38,11 @@ type PV struct {
 
 // ID returns the UID of the namespace kube-system, which lasts as long as the cluster.
 func (c Cluster) ID(ctx context.Context) (string, error) {
-	var namespace struct{ Metadata objectMeta }
-	err := c.API.Get(ctx, "/api/v1/namespaces/kube-system", &namespace)
-	if err == nil && namespace.Metadata.UID == "" {
+	namespace, err := c.API.Core.Namespaces().Get(ctx, metav1.NamespaceSystem, metav1.GetOptions{})
+	if err == nil && namespace.UID == "" {
 		err = errors.New("it has no UID")
 	}
-	return namespace.Metadata.UID, readError("the namespace kube-system", err)
+	return string(namespace.UID), readError("the namespace kube-system", err)
 }
 
 // Claim returns the zero value if the claim does not exist or is being deleted.
@@ -49,13 +50,11 @@ func (c Cluster) Claim(ctx context.Context, o volume.Owner) (Claim, error) {
 	if !objectName.MatchString(o.Namespace) || !objectName.MatchString(o.Claim) {
 		return Claim{}, nil
 	}
-	var pvc claimObject
-	err := c.API.Get(ctx, "/api/v1/namespaces/"+o.Namespace+"/persistentvolumeclaims/"+o.Claim, &pvc)
-	if err != nil || pvc.Metadata.DeletionTimestamp != "" {
-		return Claim{}, readError("claim "+o.String(), ignoreStatus(err, http.StatusNotFound))
+	pvc, err := c.API.Core.PersistentVolumeClaims(o.Namespace).Get(ctx, o.Claim, metav1.GetOptions{})
+	if err != nil || pvc.DeletionTimestamp != nil {
+		return Claim{}, readError("claim "+o.String(), IgnoreStatus(err, http.StatusNotFound))
 	}
-	pvc.Metadata.Namespace, pvc.Metadata.Name = o.Namespace, o.Claim
-	return pvc.claim(c.Driver), nil
+	return claimOf(pvc, c.Driver), nil
 }
 
 // PV returns the zero value unless the driver has a PersistentVolume with that name.
@@ -63,33 +62,39 @@ func (c Cluster) PV(ctx context.Context, name string) (PV, error) {
 	if !objectName.MatchString(name) {
 		return PV{}, nil
 	}
-	var pv storageObject
-	if err := c.API.Get(ctx, volumesPath+name, &pv); err != nil || pv.Spec.CSI.Driver != c.Driver {
-		return PV{}, readError("PersistentVolume "+name, ignoreStatus(err, http.StatusNotFound))
+	pv, err := c.API.Core.PersistentVolumes().Get(ctx, name, metav1.GetOptions{})
+	if err != nil || VolumeID(pv, c.Driver) == "" {
+		return PV{}, readError("PersistentVolume "+name, IgnoreStatus(err, http.StatusNotFound))
 	}
-	found := PV{Name: name, VolumeID: pv.Spec.CSI.VolumeHandle, IsRetained: pv.Status.Phase == "Released" && pv.Spec.PersistentVolumeReclaimPolicy == "Retain"}
-	if claim := pv.Spec.ClaimRef; pv.Status.Phase == "Bound" {
-		found.Claim = volume.Owner{Namespace: claim.Namespace, Claim: claim.Name}.String()
+	isRetained := pv.Status.Phase == corev1.VolumeReleased && pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRetain
+	found := PV{Name: name, VolumeID: VolumeID(pv, c.Driver), IsRetained: isRetained}
+	if pv.Status.Phase == corev1.VolumeBound {
+		found.Claim = ClaimName(pv)
 	}
 	return found, nil
 }
 
 // PVNames returns the names of the driver's PersistentVolumes by volume ID.
 func (c Cluster) PVNames(ctx context.Context) (map[string][]string, error) {
-	list, _, err := listAll[storageObject](ctx, c.API, strings.TrimSuffix(volumesPath, "/"), "")
+	list, err := c.API.volumes(ctx, c.Driver)
 	names := map[string][]string{}
 	for _, pv := range list {
-		if id := pv.Spec.CSI.VolumeHandle; pv.Spec.CSI.Driver == c.Driver {
-			names[id] = append(names[id], pv.Metadata.Name)
-		}
+		id := VolumeID(pv, c.Driver)
+		names[id] = append(names[id], pv.Name)
 	}
 	return names, readError("the PersistentVolumes", err)
 }
 
 // RecordEvent creates an event on a claim, once for each reason and message.
 func (c Cluster) RecordEvent(ctx context.Context, claim Claim, reason, message string) error {
-	e := NewEvent(c.Driver, claim.Reference, message, reason, message, time.Now())
-	return ignoreStatus(c.API.Create(ctx, "/api/v1/namespaces/"+claim.Namespace+"/events", e, nil), http.StatusConflict)
+	return c.RecordEventOn(ctx, claim.Reference, reason, message)
+}
+
+// RecordEventOn is like RecordEvent for any object.
+func (c Cluster) RecordEventOn(ctx context.Context, about Reference, reason, message string) error {
+	e := NewEvent(c.Driver, about, message, reason, message, time.Now())
+	_, err := c.API.Core.Events(e.Namespace).Create(ctx, e, metav1.CreateOptions{})
+	return IgnoreStatus(err, http.StatusConflict)
 }
 
 func readError(what string, err error) error {

@@ -13,29 +13,26 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/status"
+
+	storagev1 "k8s.io/api/storage/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 )
 
 const (
-	csiDriversPath = "/apis/storage.k8s.io/v1/csidrivers/"
 	// driverCheckInterval is how often the CSIDriver object is read. The object can be changed
 	// or recreated while the driver runs.
 	driverCheckInterval = 5 * time.Minute
 )
 
-// DriverSpec holds the fields of a CSIDriver spec that the driver depends on.
-type DriverSpec struct {
-	AttachRequired       *bool      `json:"attachRequired"`
-	PodInfoOnMount       bool       `json:"podInfoOnMount"`
-	RequiresRepublish    bool       `json:"requiresRepublish"`
-	TokenRequests        []struct{} `json:"tokenRequests"`
-	VolumeLifecycleModes []string   `json:"volumeLifecycleModes"`
-}
-
-// Compare returns the actual and required value of each field. The requirements depend on
-// whether ephemeral volumes are enabled.
-func (s DriverSpec) Compare(ephemeral bool) []status.DriverField {
-	attach := s.AttachRequired == nil || *s.AttachRequired // the API's default
-	modes := slices.Sorted(slices.Values(s.VolumeLifecycleModes))
+// CompareDriver returns the actual and required value of each field that the driver depends on. The requirements
+// depend on whether ephemeral volumes are enabled.
+func CompareDriver(s storagev1.CSIDriverSpec, ephemeral bool) []status.DriverField {
+	attach, hasPodInfo := ptr.Deref(s.AttachRequired, true), ptr.Deref(s.PodInfoOnMount, false)
+	var modes []string
+	for _, mode := range slices.Sorted(slices.Values(s.VolumeLifecycleModes)) {
+		modes = append(modes, string(mode))
+	}
 	if len(modes) == 0 {
 		modes = []string{"Persistent"} // the API's default
 	}
@@ -48,16 +45,11 @@ func (s DriverSpec) Compare(ephemeral bool) []status.DriverField {
 		// Ephemeral volumes require podInfoOnMount=true. Otherwise the kubelet does not tell the
 		// driver that a volume is ephemeral. If ephemeral volumes are disabled, both true and false
 		// are accepted.
-		{Name: "podInfoOnMount", Has: strconv.FormatBool(s.PodInfoOnMount), Needs: strconv.FormatBool(s.PodInfoOnMount || ephemeral)},
-		{Name: "requiresRepublish", Has: strconv.FormatBool(s.RequiresRepublish), Needs: "false"},
+		{Name: "podInfoOnMount", Has: strconv.FormatBool(hasPodInfo), Needs: strconv.FormatBool(hasPodInfo || ephemeral)},
+		{Name: "requiresRepublish", Has: strconv.FormatBool(ptr.Deref(s.RequiresRepublish, false)), Needs: "false"},
 		{Name: "tokenRequests", Has: strconv.Itoa(len(s.TokenRequests)), Needs: "0"},
 		{Name: "volumeLifecycleModes", Has: strings.Join(modes, ","), Needs: strings.Join(needed, ",")},
 	}
-}
-
-// DriverAPI is the part of Client that a DriverWatcher uses.
-type DriverAPI interface {
-	Get(ctx context.Context, path string, into any) error
 }
 
 // DriverConfig configures a DriverWatcher.
@@ -66,7 +58,7 @@ type DriverConfig struct {
 	Driver string
 	// Ephemeral is true if ephemeral volumes are enabled.
 	Ephemeral bool
-	API       DriverAPI
+	API       *Client
 	Log       logrus.FieldLogger
 }
 
@@ -100,17 +92,14 @@ func (w *DriverWatcher) Fields() []status.DriverField {
 // check reads the CSIDriver object and logs each new mismatch with the configuration. If the
 // request fails, the previous result remains in effect.
 func (w *DriverWatcher) check(ctx context.Context) {
-	var object struct {
-		Spec DriverSpec `json:"spec"`
-	}
-	err := w.cfg.API.Get(ctx, csiDriversPath+w.cfg.Driver, &object)
+	object, err := w.cfg.API.Storage.CSIDrivers().Get(ctx, w.cfg.Driver, metav1.GetOptions{})
 	if err != nil && StatusCode(err) != http.StatusNotFound {
 		w.cfg.Log.WithError(err).Debug("cannot read the CSIDriver object")
 		return
 	}
 	var now []status.DriverField
 	if err == nil {
-		now = object.Spec.Compare(w.cfg.Ephemeral)
+		now = CompareDriver(object.Spec, w.cfg.Ephemeral)
 	}
 	before := w.Fields()
 	for _, f := range now {

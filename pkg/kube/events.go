@@ -32,13 +32,6 @@ const (
 	minBackoff, maxBackoff = 10 * time.Second, 5 * time.Minute
 )
 
-// RecorderAPI is the part of Client that a Recorder uses.
-type RecorderAPI interface {
-	Get(ctx context.Context, path string, into any) error
-	Create(ctx context.Context, path string, object, into any) error
-	Patch(ctx context.Context, path string, fields, into any) error
-}
-
 // RecorderConfig configures a Recorder.
 type RecorderConfig struct {
 	// Driver is the driver name, which is used as the event source.
@@ -46,7 +39,7 @@ type RecorderConfig struct {
 	// Pod is the controller's pod. Events about anything but a volume are
 	// attached to this pod. If Pod.Name is empty, those events are not sent.
 	Pod Reference
-	API RecorderAPI
+	API *Client
 	// Findings returns the state of all subjects. A subject that disappears gets no Recovered event. It must not block.
 	Findings func() []Finding
 	// OnSend is called with the result of each attempt to send an event.

@@ -10,6 +10,9 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
+
+	authorizationv1 "k8s.io/api/authorization/v1"
+	corev1 "k8s.io/api/core/v1"
 )
 
 // server is a fake API server for PersistentVolumes and events. It validates requests like a
@@ -19,7 +22,7 @@ type server struct {
 
 	mu      sync.Mutex
 	volumes map[string]map[string]any // by name
-	events  map[string]Event          // by namespace/name
+	events  map[string]corev1.Event   // by namespace/name
 	// asked counts the requests by method and kind of object.
 	asked map[string]int
 	// refuse can override a response. An empty status selects the normal response.
@@ -30,7 +33,7 @@ type server struct {
 
 func newServer(t *testing.T) (*server, *Client) {
 	t.Helper()
-	s := &server{t: t, volumes: map[string]map[string]any{}, events: map[string]Event{}, asked: map[string]int{}, mayNot: map[string]bool{}}
+	s := &server{t: t, volumes: map[string]map[string]any{}, events: map[string]corev1.Event{}, asked: map[string]int{}, mayNot: map[string]bool{}}
 	return s, fakeClient(t, s)
 }
 
@@ -52,10 +55,10 @@ func (s *server) bind(id, namespace, claim string) {
 }
 
 // recorded returns the stored events, keyed by "KIND NAMESPACE/NAME REASON xCOUNT".
-func (s *server) recorded() map[string]Event {
+func (s *server) recorded() map[string]corev1.Event {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := map[string]Event{}
+	all := map[string]corev1.Event{}
 	for _, e := range s.events {
 		o := e.InvolvedObject
 		all[fmt.Sprintf("%s %s/%s %s x%d", o.Kind, o.Namespace, o.Name, e.Reason, e.Count)] = e
@@ -73,7 +76,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	parts := strings.Split(strings.TrimPrefix(r.URL.Path, "/"), "/")
-	if r.URL.Path == reviewPath {
+	if strings.HasSuffix(r.URL.Path, "/selfsubjectaccessreviews") {
 		s.asked["POST reviews"]++
 		s.review(w, r)
 		return
@@ -127,7 +130,7 @@ func (s *server) read(r *http.Request, kind string, into any) bool {
 }
 
 func (s *server) create(w http.ResponseWriter, r *http.Request, namespace string) {
-	var e Event
+	var e corev1.Event
 	if !s.read(r, "application/json", &e) {
 		return
 	}
@@ -135,11 +138,11 @@ func (s *server) create(w http.ResponseWriter, r *http.Request, namespace string
 	if of == "" {
 		of = "default"
 	}
-	if e.Metadata.Namespace != namespace || of != namespace || e.APIVersion != "v1" || e.Kind != "Event" || !objectName.MatchString(e.Metadata.Name) ||
+	if e.Namespace != namespace || of != namespace || e.APIVersion != "v1" || e.Kind != "Event" || !objectName.MatchString(e.Name) ||
 		e.Count != 1 || e.FirstTimestamp.IsZero() || e.LastTimestamp.Nanosecond() != 0 || len(e.Message) > maxMessage || e.Type != "Warning" && e.Type != "Normal" {
 		s.t.Errorf("in %s: %+v", namespace, e)
 	}
-	key := namespace + "/" + e.Metadata.Name
+	key := namespace + "/" + e.Name
 	if _, there := s.events[key]; there {
 		w.WriteHeader(http.StatusConflict)
 		return
@@ -155,7 +158,7 @@ func (s *server) patch(w http.ResponseWriter, r *http.Request, key string) {
 		w.WriteHeader(http.StatusNotFound)
 		return
 	}
-	if !s.read(r, MergePatch, &e) {
+	if !s.read(r, "application/merge-patch+json", &e) {
 		return
 	}
 	s.events[key] = e
@@ -163,12 +166,7 @@ func (s *server) patch(w http.ResponseWriter, r *http.Request, key string) {
 }
 
 func (s *server) review(w http.ResponseWriter, r *http.Request) {
-	var review struct {
-		APIVersion, Kind string
-		Spec             struct {
-			ResourceAttributes struct{ Verb, Resource string }
-		}
-	}
+	var review authorizationv1.SelfSubjectAccessReview
 	if !s.read(r, "application/json", &review) {
 		return
 	}
@@ -181,14 +179,12 @@ func (s *server) review(w http.ResponseWriter, r *http.Request) {
 // fakeClient returns a client of a fake API server that serves h.
 func fakeClient(t testing.TB, h http.Handler) *Client {
 	t.Helper()
-	a, err := OpenAccount(fakekube.Serve(t, h))
+	c, err := OpenAccount(fakekube.Serve(t, h))
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := NewClient(a, "tarn/test")
 	t.Cleanup(func() {
-		c.Close()
-		if err := a.Close(); err != nil {
+		if err := c.Close(); err != nil {
 			t.Error(err)
 		}
 	})

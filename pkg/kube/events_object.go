@@ -7,6 +7,10 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 )
 
 // Reference is a Kubernetes ObjectReference. It identifies the subject of an event.
@@ -16,32 +20,6 @@ type Reference struct {
 	Namespace  string `json:"namespace,omitempty"`
 	Name       string `json:"name"`
 	UID        string `json:"uid,omitempty"`
-}
-
-// Event holds the fields of a core/v1 Event that Tarn sets.
-type Event struct {
-	APIVersion         string      `json:"apiVersion"`
-	Kind               string      `json:"kind"`
-	Metadata           objectMeta  `json:"metadata"`
-	InvolvedObject     Reference   `json:"involvedObject"`
-	Reason             string      `json:"reason"`
-	Message            string      `json:"message"`
-	Source             eventSource `json:"source"`
-	FirstTimestamp     time.Time   `json:"firstTimestamp"`
-	LastTimestamp      time.Time   `json:"lastTimestamp"`
-	Count              int32       `json:"count"`
-	Type               string      `json:"type"`
-	ReportingComponent string      `json:"reportingComponent"`
-}
-
-type objectMeta struct {
-	Name      string `json:"name,omitempty"`
-	Namespace string `json:"namespace,omitempty"`
-	UID       string `json:"uid,omitempty"`
-}
-
-type eventSource struct {
-	Component string `json:"component"`
 }
 
 const (
@@ -54,13 +32,13 @@ const (
 	defaultNamespace = "default"
 )
 
-// objectName matches names and namespaces that are safe to use in a URL path.
+// objectName matches the names that an object or a namespace can have.
 var objectName = regexp.MustCompile(`^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$`)
 
 // NewEvent returns an event with a deterministic name. When a problem is reported again,
 // even after a restart, the name matches the existing event. The Recorder then increments
 // that event's count instead of creating a duplicate.
-func NewEvent(driver string, about Reference, key, reason, message string, now time.Time) Event {
+func NewEvent(driver string, about Reference, key, reason, message string, now time.Time) *corev1.Event {
 	hash := sha256.Sum256([]byte(strings.Join([]string{driver, key, reason, about.UID}, "\x00")))
 	name := strings.TrimRight(about.Name[:min(len(about.Name), maxName)], ".-") + "." + hex.EncodeToString(hash[:8])
 	namespace := about.Namespace
@@ -71,11 +49,12 @@ func NewEvent(driver string, about Reference, key, reason, message string, now t
 	if reason == ReasonRecovered || reason == ReasonRebound {
 		kind = "Normal"
 	}
-	now = now.UTC().Truncate(time.Second)
-	return Event{
-		APIVersion: "v1", Kind: "Event", Metadata: objectMeta{Name: name, Namespace: namespace},
-		InvolvedObject: about, Reason: reason, Message: sanitizeMessage(message), Source: eventSource{driver}, ReportingComponent: driver,
-		FirstTimestamp: now, LastTimestamp: now, Count: 1, Type: kind,
+	at := metav1.NewTime(now)
+	return &corev1.Event{
+		ObjectMeta:     metav1.ObjectMeta{Name: name, Namespace: namespace},
+		InvolvedObject: corev1.ObjectReference{APIVersion: about.APIVersion, Kind: about.Kind, Namespace: about.Namespace, Name: about.Name, UID: types.UID(about.UID)},
+		Reason:         reason, Message: sanitizeMessage(message), Source: corev1.EventSource{Component: driver}, ReportingController: driver,
+		FirstTimestamp: at, LastTimestamp: at, Count: 1, Type: kind,
 	}
 }
 

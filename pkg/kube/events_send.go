@@ -3,20 +3,17 @@ package kube
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/controller/report"
-)
 
-const (
-	volumesPath = "/api/v1/persistentvolumes/"
-	reviewPath  = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
-	// terminating is the error cause for a namespace that is being deleted.
-	terminating = "NamespaceTerminating"
+	authorizationv1 "k8s.io/api/authorization/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // sendFinding sends the event for a finding. It does nothing if the cluster has no object to
@@ -36,25 +33,23 @@ func (t *Recorder) sendFinding(ctx context.Context, st *eventState, now time.Tim
 	e := NewEvent(t.cfg.Driver, about, st.Key, st.Reason, st.Prefix+st.Message, now)
 	verb, err := t.send(ctx, e)
 	t.cfg.OnSend(err)
-	return t.classifyError(ctx, err, verb, "events", e.Metadata.Namespace)
+	return t.classifyError(ctx, err, verb, "events", e.Namespace)
 }
 
 // send creates an event. If the event already exists, send increments the event's count. The
 // returned verb, "create" or "patch", tells which request was made last.
-func (t *Recorder) send(ctx context.Context, e Event) (verb string, err error) {
-	path := "/api/v1/namespaces/" + e.Metadata.Namespace + "/events"
-	err = t.cfg.API.Create(ctx, path, e, nil)
+func (t *Recorder) send(ctx context.Context, e *corev1.Event) (verb string, err error) {
+	events := t.cfg.API.Core.Events(e.Namespace)
+	_, err = events.Create(ctx, e, metav1.CreateOptions{})
 	if StatusCode(err) != http.StatusConflict {
 		return "create", err
 	}
 	// The event already exists, so update it with two patches. The first patch updates the
 	// message and timestamp and returns the current count. The second patch increments the
 	// count.
-	var known Event
-	path += "/" + e.Metadata.Name
-	err = t.cfg.API.Patch(ctx, path, map[string]any{"message": e.Message, "lastTimestamp": e.LastTimestamp}, &known)
+	known, err := merge(ctx, events, e.Name, map[string]any{"message": e.Message, "lastTimestamp": e.LastTimestamp})
 	if err == nil {
-		err = t.cfg.API.Patch(ctx, path, map[string]any{"count": known.Count + 1}, nil)
+		_, err = merge(ctx, events, e.Name, map[string]any{"count": known.Count + 1})
 	}
 	return "patch", err
 }
@@ -79,29 +74,20 @@ func (t *Recorder) involvedObject(ctx context.Context, v report.Entry) (Referenc
 // returns nil. If the service account lacks a cluster-wide permission, classifyError returns
 // errForbidden.
 func (t *Recorder) classifyError(ctx context.Context, err error, verb, resource, namespace string) error {
-	var refusal *Error
-	if !errors.As(err, &refusal) {
-		return err
-	}
-	if verb == "create" && slices.Contains([]int{http.StatusBadRequest, http.StatusNotFound, http.StatusUnprocessableEntity}, refusal.Code) {
+	refusal, code := err, StatusCode(err)
+	if verb == "create" && slices.Contains([]int{http.StatusBadRequest, http.StatusNotFound, http.StatusUnprocessableEntity}, code) {
 		t.logRejection(namespace, refusal)
 		return nil
 	}
-	if refusal.Code != http.StatusForbidden {
+	if code != http.StatusForbidden {
 		return err
 	}
-	if slices.Contains(refusal.Causes, terminating) {
+	if apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) {
 		return nil
 	}
-	var review struct {
-		Status struct {
-			Allowed bool `json:"allowed"`
-		} `json:"status"`
-	}
-	err = t.cfg.API.Create(ctx, reviewPath, map[string]any{
-		"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview",
-		"spec": map[string]any{"resourceAttributes": map[string]string{"verb": verb, "resource": resource}},
-	}, &review)
+	review, err := t.cfg.API.Authorization.SelfSubjectAccessReviews().Create(ctx, &authorizationv1.SelfSubjectAccessReview{
+		Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: &authorizationv1.ResourceAttributes{Verb: verb, Resource: resource}},
+	}, metav1.CreateOptions{})
 	if err != nil && StatusCode(err) != http.StatusForbidden {
 		return err
 	}

@@ -16,6 +16,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/status"
 	"github.com/tarn-csi/tarn/pkg/volume"
+
+	corev1 "k8s.io/api/core/v1"
 )
 
 const driver = "csi.tarn.example"
@@ -82,7 +84,7 @@ func (w *world) after(d time.Duration) bool {
 	return w.runPass(context.Background(), w.now)
 }
 
-func (w *world) want(t *testing.T, want ...string) map[string]Event {
+func (w *world) want(t *testing.T, want ...string) map[string]corev1.Event {
 	t.Helper()
 	recorded := w.recorded()
 	if got := slices.Sorted(maps.Keys(recorded)); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
@@ -117,7 +119,7 @@ func TestConditionIsReportedOnTheClaim(t *testing.T) {
 	}
 	w.after(eventRepeatInterval)
 	e = w.want(t, "PersistentVolumeClaim shop/data NotExported x2")["PersistentVolumeClaim shop/data NotExported x2"]
-	if e.LastTimestamp != w.now || !e.FirstTimestamp.Before(e.LastTimestamp) {
+	if !e.LastTimestamp.Time.Equal(w.now) || !e.FirstTimestamp.Before(&e.LastTimestamp) {
 		t.Errorf("from %s to %s", e.FirstTimestamp, e.LastTimestamp)
 	}
 
@@ -191,7 +193,7 @@ func TestInvolvedObject(t *testing.T) {
 	w.after(0)
 	w.after(eventDelay)
 	recorded := w.want(t, "PersistentVolume /free NotExported x1", "PersistentVolumeClaim shop/named NotExported x1", "Pod shop/web-0 NotExported x1")
-	if e := recorded["PersistentVolume /free NotExported x1"]; e.Metadata.Namespace != "default" || e.InvolvedObject.UID != "uid-of-free" {
+	if e := recorded["PersistentVolume /free NotExported x1"]; e.Namespace != "default" || e.InvolvedObject.UID != "uid-of-free" {
 		t.Errorf("the event is %+v", e)
 	}
 	// A volume without an object is looked up again only after the repeat interval.
@@ -454,20 +456,20 @@ func TestHungServerDoesNotBlockShutdown(t *testing.T) {
 func TestNamesAndMessages(t *testing.T) {
 	long := strings.Repeat("a", 229) + ".b"
 	e := NewEvent(driver, Reference{Name: long}, "k", "R", strings.Repeat("ü", maxMessage)+"\x00", time.Now())
-	if len(e.Metadata.Name) > 253 || !objectName.MatchString(e.Metadata.Name) || strings.Contains(e.Metadata.Name, "..") || len(e.Message) != maxMessage {
-		t.Errorf("%q, %d bytes", e.Metadata.Name, len(e.Message))
+	if len(e.Name) > 253 || !objectName.MatchString(e.Name) || strings.Contains(e.Name, "..") || len(e.Message) != maxMessage {
+		t.Errorf("%q, %d bytes", e.Name, len(e.Message))
 	}
 	if m := sanitizeMessage("a\nb\x1b[1m\xff"); m != "a b [1m\uFFFD" {
 		t.Errorf("the message is %q", m)
 	}
-	one := NewEvent(driver, Reference{Name: "n"}, "k", "R", "", time.Now()).Metadata.Name
+	one := NewEvent(driver, Reference{Name: "n"}, "k", "R", "", time.Now()).Name
 	for _, other := range []Event{
 		NewEvent("another", Reference{Name: "n"}, "k", "R", "", time.Now()),
 		NewEvent(driver, Reference{Name: "n", UID: "u"}, "k", "R", "", time.Now()),
 		NewEvent(driver, Reference{Name: "n"}, "l", "R", "", time.Now()),
 		NewEvent(driver, Reference{Name: "n"}, "k", "S", "", time.Now()),
 	} {
-		if other.Metadata.Name == one {
+		if other.Name == one {
 			t.Errorf("%+v has a name that another has", other)
 		}
 	}

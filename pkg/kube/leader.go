@@ -11,6 +11,9 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 )
 
 const (
@@ -51,14 +54,8 @@ func (l *Leader) Run(ctx context.Context, api *Client) error {
 }
 
 func (l *Leader) read(ctx context.Context, api *Client, self string) error {
-	var found struct {
-		Spec struct {
-			HolderIdentity string
-			RenewTime      time.Time
-		}
-	}
-	err := api.Get(ctx, api.leases()+"/"+notInLeaseNames.ReplaceAllString(l.Driver, "-"), &found)
-	leader := found.Spec.HolderIdentity
-	l.isElsewhere.Store(leader != "" && leader != notInLeaseNames.ReplaceAllString(self, "-") && time.Since(found.Spec.RenewTime) < leaderTimeout)
-	return ignoreStatus(err, http.StatusNotFound)
+	found, err := api.leases().Get(ctx, notInLeaseNames.ReplaceAllString(l.Driver, "-"), metav1.GetOptions{})
+	leader, renewed := ptr.Deref(found.Spec.HolderIdentity, ""), ptr.Deref(found.Spec.RenewTime, metav1.MicroTime{})
+	l.isElsewhere.Store(leader != "" && leader != notInLeaseNames.ReplaceAllString(self, "-") && time.Since(renewed.Time) < leaderTimeout)
+	return IgnoreStatus(err, http.StatusNotFound)
 }

@@ -2,38 +2,25 @@ package kube
 
 import (
 	"context"
-	"errors"
-	"net/url"
-	"strconv"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/tools/pager"
 )
 
-// pageItems is the size of a page, unless its objects exceed maxResponseBytes.
-const pageItems = 200
-
-// listAll returns the objects of a collection, and the version from which a watch continues. The label selector
-// can be empty.
-func listAll[T any](ctx context.Context, api Getter, path, selector string) (all []T, version string, _ error) {
-	query := url.Values{}
-	if selector != "" {
-		query.Set("labelSelector", selector)
+// ListAll reads all pages of a typed client's List. It also returns the version from which a watch continues.
+func ListAll[Item, List runtime.Object](ctx context.Context, list func(context.Context, metav1.ListOptions) (List, error), options metav1.ListOptions) (all []Item, version string, _ error) {
+	whole, _, err := pager.New(func(ctx context.Context, page metav1.ListOptions) (runtime.Object, error) { return list(ctx, page) }).List(ctx, options)
+	if err != nil {
+		return nil, "", err
 	}
-	for limit := pageItems; ; {
-		var page struct {
-			Metadata struct{ Continue, ResourceVersion string }
-			Items    []T
-		}
-		query.Set("limit", strconv.Itoa(limit))
-		err := api.Get(ctx, path+"?"+query.Encode(), &page)
-		if errors.Is(err, errTooLarge) && limit > 1 {
-			limit /= 2 // a continue token is valid with any limit
-			continue
-		}
-		if err != nil {
-			return nil, "", err
-		}
-		if all = append(all, page.Items...); page.Metadata.Continue == "" {
-			return all, page.Metadata.ResourceVersion, nil
-		}
-		query.Set("continue", page.Metadata.Continue)
+	if version, err = meta.NewAccessor().ResourceVersion(whole); err != nil {
+		return nil, "", err
 	}
+	err = meta.EachListItem(whole, func(o runtime.Object) error {
+		all = append(all, o.(Item))
+		return nil
+	})
+	return all, version, err
 }

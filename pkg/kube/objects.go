@@ -2,24 +2,35 @@ package kube
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
-	"net/url"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 )
 
-func (c *Client) collection(resource string) string {
-	return "/api/v1/namespaces/" + c.account.Namespace + "/" + resource
+// patcher is any typed client.
+type patcher[T any] interface {
+	Patch(ctx context.Context, name string, kind types.PatchType, data []byte, options metav1.PatchOptions, subresources ...string) (T, error)
+}
+
+// merge changes the given fields of an object.
+func merge[T any](ctx context.Context, objects patcher[T], name string, fields map[string]any) (changed T, _ error) {
+	data, err := json.Marshal(fields)
+	if err != nil {
+		return changed, err
+	}
+	return objects.Patch(ctx, name, types.MergePatchType, data, metav1.PatchOptions{})
 }
 
 // NodeLabels returns the labels of a Node.
 func (c *Client) NodeLabels(ctx context.Context, name string) (map[string]string, error) {
-	var node struct {
-		Metadata struct{ Labels map[string]string }
-	}
-	err := c.Get(ctx, "/api/v1/nodes/"+url.PathEscape(name), &node)
-	return node.Metadata.Labels, err
+	node, err := c.Core.Nodes().Get(ctx, name, metav1.GetOptions{})
+	return node.Labels, err
 }
 
-// ReadSecret returns the data of a Secret in the account's namespace.
+// ReadSecret returns the data of a Secret in Tarn's namespace.
 func (c *Client) ReadSecret(ctx context.Context, name string) (map[string][]byte, error) {
 	data, _, err := c.ReadSecretVersion(ctx, name)
 	return data, err
@@ -27,31 +38,29 @@ func (c *Client) ReadSecret(ctx context.Context, name string) (map[string][]byte
 
 // ReadSecretVersion is like ReadSecret, and also returns the version for UpdateSecret.
 func (c *Client) ReadSecretVersion(ctx context.Context, name string) (data map[string][]byte, version string, err error) {
-	var secret struct {
-		Metadata struct{ ResourceVersion string }
-		Data     map[string][]byte
-	}
-	err = c.Get(ctx, c.collection("secrets")+"/"+name, &secret)
-	return secret.Data, secret.Metadata.ResourceVersion, err
+	secret, err := c.Core.Secrets(c.Namespace).Get(ctx, name, metav1.GetOptions{})
+	return secret.Data, secret.ResourceVersion, err
 }
 
 // UpdateSecret sets entries of a Secret. It fails with the status 409 if the Secret has another version.
 func (c *Client) UpdateSecret(ctx context.Context, name, version string, data map[string][]byte) error {
-	return c.Patch(ctx, c.collection("secrets")+"/"+name, map[string]any{"metadata": map[string]string{"resourceVersion": version}, "data": data}, nil)
+	_, err := merge(ctx, c.Core.Secrets(c.Namespace), name, map[string]any{"metadata": metav1.ObjectMeta{ResourceVersion: version}, "data": data})
+	return err
 }
 
-// CreateSecret creates a Secret in the account's namespace. The Secret has no owner and no
+// CreateSecret creates a Secret in Tarn's namespace. The Secret has no owner and no
 // labels, so that no tool removes it together with Tarn's other objects.
 func (c *Client) CreateSecret(ctx context.Context, name string, data map[string][]byte) error {
-	return c.Create(ctx, c.collection("secrets"), map[string]any{"apiVersion": "v1", "kind": "Secret", "metadata": objectMeta{Name: name}, "data": data}, nil)
+	_, err := c.Core.Secrets(c.Namespace).Create(ctx, &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: name}, Data: data}, metav1.CreateOptions{})
+	return err
 }
 
-// FillConfigMap sets the data of an existing ConfigMap in the account's namespace.
+// FillConfigMap sets the data of an existing ConfigMap in Tarn's namespace.
 func (c *Client) FillConfigMap(ctx context.Context, name string, data map[string]string) error {
-	path := c.collection("configmaps") + "/" + name
-	var have struct{ Data map[string]string }
-	if err := c.Get(ctx, path, &have); err != nil || maps.Equal(have.Data, data) {
-		return err
+	configMaps := c.Core.ConfigMaps(c.Namespace)
+	have, err := configMaps.Get(ctx, name, metav1.GetOptions{})
+	if err == nil && !maps.Equal(have.Data, data) {
+		_, err = merge(ctx, configMaps, name, map[string]any{"data": data})
 	}
-	return c.Patch(ctx, path, map[string]any{"data": data}, nil)
+	return err
 }

@@ -5,12 +5,16 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 	"uuid"
 
 	"github.com/tarn-csi/tarn/pkg/volume"
+
+	coordinationv1 "k8s.io/api/coordination/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	coordination "k8s.io/client-go/kubernetes/typed/coordination/v1"
 )
 
 // The label of a placement's Lease has the driver's name. The other keys are annotations.
@@ -42,32 +46,15 @@ type Placements struct {
 	Driver string
 }
 
-// storedMeta is the metadata of an object in the API server.
-type storedMeta struct {
-	objectMeta
-	Version     string            `json:"resourceVersion,omitempty"`
-	Created     time.Time         `json:"creationTimestamp,omitzero"`
-	Labels      map[string]string `json:"labels,omitempty"`
-	Annotations map[string]string `json:"annotations,omitempty"`
-}
-
-type lease struct {
-	Metadata storedMeta `json:"metadata"`
-}
-
-func (l lease) placement() Placement {
-	m := l.Metadata
-	p := Placement{Name: m.Annotations[volumeKey], Pool: m.Annotations[poolKey], Created: m.Created, UID: m.UID, Version: m.Version}
-	if since, err := time.Parse(time.RFC3339, strings.TrimPrefix(m.Annotations[callKey], refusedPrefix)); err == nil {
+func placementOf(l *coordinationv1.Lease) Placement {
+	p := Placement{Name: l.Annotations[volumeKey], Pool: l.Annotations[poolKey], Created: l.CreationTimestamp.Time, UID: string(l.UID), Version: l.ResourceVersion}
+	if since, err := time.Parse(time.RFC3339, strings.TrimPrefix(l.Annotations[callKey], refusedPrefix)); err == nil {
 		p.Refused = since
 	}
 	return p
 }
 
-// leases returns the path of the Leases in the account's namespace.
-func (c *Client) leases() string {
-	return "/apis/coordination.k8s.io/v1/namespaces/" + c.account.Namespace + "/leases"
-}
+func (c *Client) leases() coordination.LeaseInterface { return c.Coordination.Leases(c.Namespace) }
 
 // LeaseName returns the name of the Lease for the component of a volume ID. It must never change,
 // because routers of two versions run at once during an upgrade.
@@ -76,24 +63,24 @@ func LeaseName(driver, component string) string {
 	return fmt.Sprintf("tarn-volume-%x", sum[:16])
 }
 
-func (s Placements) path(component string) string {
-	return s.API.leases() + "/" + LeaseName(s.Driver, component)
+func (s Placements) leaseOf(name string) string {
+	return LeaseName(s.Driver, volume.NameComponent(name))
 }
 
 // Create records a placement. It returns false if the name already has one.
 func (s Placements) Create(ctx context.Context, name, pool string) (Placement, bool, error) {
-	var l lease
 	call := uuid.New().String()
-	err := s.API.Create(ctx, s.API.leases(), map[string]any{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": storedMeta{
-		objectMeta:  objectMeta{Name: LeaseName(s.Driver, volume.NameComponent(name))},
+	l, err := s.API.leases().Create(ctx, &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{
+		Name:        s.leaseOf(name),
 		Labels:      map[string]string{placementLabel: s.Driver},
 		Annotations: map[string]string{volumeKey: name, poolKey: pool, callKey: call},
-	}}, &l)
-	// The Lease can exist although the response was lost. A repeated request then gets a conflict.
-	if err != nil && s.API.Get(ctx, s.path(volume.NameComponent(name)), &l) == nil && l.Metadata.Annotations[callKey] == call {
-		err = nil
+	}}, metav1.CreateOptions{})
+	if err != nil { // the Lease can exist although the response was lost, and a repeated request then gets a conflict
+		if l, _ = s.API.leases().Get(ctx, s.leaseOf(name), metav1.GetOptions{}); l.Annotations[callKey] == call {
+			err = nil
+		}
 	}
-	return l.placement(), err == nil, ignoreStatus(err, http.StatusConflict)
+	return placementOf(l), err == nil, IgnoreStatus(err, http.StatusConflict)
 }
 
 // SetRefused replaces Refused, and returns the new placement. A zero time always changes the version.
@@ -104,30 +91,28 @@ func (s Placements) SetRefused(ctx context.Context, p Placement, since time.Time
 	if !since.IsZero() {
 		call = refusedPrefix + since.UTC().Format(time.RFC3339)
 	}
-	var l lease
-	err := s.API.Patch(ctx, s.path(volume.NameComponent(p.Name)), lease{storedMeta{Version: p.Version, Annotations: map[string]string{callKey: call}}}, &l)
-	return l.placement(), err == nil, ignoreStatus(err, http.StatusConflict, http.StatusNotFound)
+	l, err := merge(ctx, s.API.leases(), s.leaseOf(p.Name), map[string]any{"metadata": metav1.ObjectMeta{ResourceVersion: p.Version, Annotations: map[string]string{callKey: call}}})
+	return placementOf(l), err == nil, IgnoreStatus(err, http.StatusConflict, http.StatusNotFound)
 }
 
 // Find returns the placement for the component of a volume ID, or false.
 func (s Placements) Find(ctx context.Context, component string) (Placement, bool, error) {
-	var l lease
-	err := s.API.Get(ctx, s.path(component), &l)
-	return l.placement(), err == nil, ignoreStatus(err, http.StatusNotFound)
+	l, err := s.API.leases().Get(ctx, LeaseName(s.Driver, component), metav1.GetOptions{})
+	return placementOf(l), err == nil, IgnoreStatus(err, http.StatusNotFound)
 }
 
 // Delete removes a placement. It returns false if the placement has changed or is gone.
 func (s Placements) Delete(ctx context.Context, p Placement) (bool, error) {
-	options := map[string]any{"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": map[string]string{"uid": p.UID, "resourceVersion": p.Version}}
-	err := s.API.do(ctx, http.MethodDelete, s.path(volume.NameComponent(p.Name)), "application/json", options, nil)
-	return err == nil, ignoreStatus(err, http.StatusConflict, http.StatusNotFound)
+	unchanged := &metav1.Preconditions{UID: new(types.UID(p.UID)), ResourceVersion: &p.Version}
+	err := s.API.leases().Delete(ctx, s.leaseOf(p.Name), metav1.DeleteOptions{Preconditions: unchanged})
+	return err == nil, IgnoreStatus(err, http.StatusConflict, http.StatusNotFound)
 }
 
 // List returns all placements of the driver.
 func (s Placements) List(ctx context.Context) (all []Placement, err error) {
-	list, _, err := listAll[lease](ctx, s.API, s.API.leases(), placementLabel+"="+s.Driver)
+	list, _, err := ListAll[*coordinationv1.Lease](ctx, s.API.leases().List, metav1.ListOptions{LabelSelector: placementLabel + "=" + s.Driver})
 	for _, l := range list {
-		all = append(all, l.placement())
+		all = append(all, placementOf(l))
 	}
 	return all, err
 }
@@ -138,21 +123,7 @@ func (s Placements) Provisioned(ctx context.Context, name string) (Placement, bo
 	if !volume.ValidSubdomain(name) {
 		return Placement{}, false, nil
 	}
-	var pv struct {
-		Metadata storedMeta
-		Spec     struct {
-			CSI struct{ Driver, VolumeHandle string }
-		}
-	}
-	err := s.API.Get(ctx, volumesPath+name, &pv)
-	pool, component, _ := strings.Cut(pv.Spec.CSI.VolumeHandle, "/")
-	found := err == nil && pv.Spec.CSI.Driver == s.Driver && component == volume.NameComponent(name)
-	return Placement{Name: name, Pool: pool, Created: pv.Metadata.Created}, found, ignoreStatus(err, http.StatusNotFound)
-}
-
-func ignoreStatus(err error, expected ...int) error {
-	if slices.Contains(expected, StatusCode(err)) {
-		return nil
-	}
-	return err
+	pv, err := s.API.Core.PersistentVolumes().Get(ctx, name, metav1.GetOptions{})
+	pool, component, _ := strings.Cut(VolumeID(pv, s.Driver), "/")
+	return Placement{Name: name, Pool: pool, Created: pv.CreationTimestamp.Time}, component == volume.NameComponent(name), IgnoreStatus(err, http.StatusNotFound)
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -13,6 +13,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/atomicfile"
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
+
+	authenticationv1 "k8s.io/api/authentication/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 const (
@@ -31,23 +34,20 @@ type SidecarToken struct {
 
 // Write stores a new token, and the other files that client-go expects.
 func (s SidecarToken) Write(ctx context.Context) error {
-	var reply struct{ Status struct{ Token string } }
-	err := s.API.Create(ctx, s.API.collection("serviceaccounts")+"/"+url.PathEscape(s.Account)+"/token", map[string]any{
-		"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest",
-		"spec": map[string]any{"expirationSeconds": int64(tokenLifetime.Seconds())},
-	}, &reply)
+	reply, err := s.API.Core.ServiceAccounts(s.API.Namespace).CreateToken(ctx, s.Account, &authenticationv1.TokenRequest{
+		Spec: authenticationv1.TokenRequestSpec{ExpirationSeconds: new(int64(tokenLifetime.Seconds()))},
+	}, metav1.CreateOptions{})
 	if err == nil && reply.Status.Token == "" {
 		err = errors.New("the response has none")
 	}
 	if err != nil {
 		return fmt.Errorf("cannot request a token of the service account %s: %w", s.Account, err)
 	}
-	own := s.API.account
-	ca, err := own.read(own.caFile)
+	ca, err := os.ReadFile(s.API.config.CAFile)
 	if err != nil {
 		return err
 	}
-	for name, text := range map[string]string{"token": reply.Status.Token, "ca.crt": ca + "\n", "namespace": own.Namespace} {
+	for name, text := range map[string]string{"token": reply.Status.Token, "ca.crt": string(ca), "namespace": s.API.Namespace} {
 		if err := atomicfile.Replace(filepath.Join(s.Dir, name), []byte(text), 0o640); err != nil {
 			return fmt.Errorf("cannot store the sidecars' token: %w", err)
 		}

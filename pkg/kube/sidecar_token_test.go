@@ -37,7 +37,7 @@ func TestSidecarsGetOnlyTheTokenOfTheirAccount(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	token := kube.SidecarToken{API: kube.NewClient(account, "test"), Account: "tarn-sidecars", Dir: t.TempDir()}
+	token := kube.SidecarToken{API: account, Account: "tarn-sidecars", Dir: t.TempDir()}
 	read := func(dir, name string) string {
 		text, _ := os.ReadFile(filepath.Join(dir, name))
 		return string(text)

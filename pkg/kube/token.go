@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	authenticationv1 "k8s.io/api/authentication/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // ErrTokenRefused means that a token does not identify a pod of the expected account.
@@ -15,20 +18,9 @@ var ErrTokenRefused = errors.New("the token is refused")
 // The token must be valid for the given audience. It must also belong to the given service
 // account in the client's namespace.
 func (c *Client) NodeOfToken(ctx context.Context, token, audience, account string) (string, error) {
-	var review struct {
-		Status struct {
-			Authenticated bool
-			Audiences     []string
-			User          struct {
-				Username string
-				Extra    map[string][]string
-			}
-		}
-	}
-	err := c.Create(ctx, "/apis/authentication.k8s.io/v1/tokenreviews", map[string]any{
-		"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview",
-		"spec": map[string]any{"token": token, "audiences": []string{audience}},
-	}, &review)
+	review, err := c.Authentication.TokenReviews().Create(ctx, &authenticationv1.TokenReview{
+		Spec: authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{audience}},
+	}, metav1.CreateOptions{})
 	if err != nil {
 		return "", fmt.Errorf("cannot review the token: %w", err)
 	}
@@ -39,22 +31,19 @@ func (c *Client) NodeOfToken(ctx context.Context, token, audience, account strin
 	switch {
 	case !status.Authenticated || !slices.Contains(status.Audiences, audience):
 		return "", fmt.Errorf("%w: it is not valid for the audience %s", ErrTokenRefused, audience)
-	case status.User.Username != "system:serviceaccount:"+c.account.Namespace+":"+account:
+	case status.User.Username != "system:serviceaccount:"+c.Namespace+":"+account:
 		return "", fmt.Errorf("%w: it does not belong to the service account %s", ErrTokenRefused, account)
-	case !objectName.MatchString(extra("pod-name")):
+	case extra("pod-name") == "":
 		return "", fmt.Errorf("%w: it is not bound to a pod", ErrTokenRefused)
 	case extra("node-name") != "":
 		return extra("node-name"), nil
 	}
 	// Before Kubernetes 1.30, a token names only its pod.
-	var pod struct {
-		Metadata objectMeta
-		Spec     struct{ NodeName string }
-	}
-	if err := c.Get(ctx, c.collection("pods")+"/"+extra("pod-name"), &pod); err != nil {
+	pod, err := c.Core.Pods(c.Namespace).Get(ctx, extra("pod-name"), metav1.GetOptions{})
+	if err != nil {
 		return "", fmt.Errorf("cannot read the token's pod: %w", err)
 	}
-	if pod.Metadata.UID != extra("pod-uid") || pod.Spec.NodeName == "" {
+	if string(pod.UID) != extra("pod-uid") || pod.Spec.NodeName == "" {
 		return "", fmt.Errorf("%w: its pod runs on no node", ErrTokenRefused)
 	}
 	return pod.Spec.NodeName, nil

@@ -30,7 +30,7 @@ func (s Sources) State() status.Host {
 		UnsavedKeys: valueOf(s.UnsavedKeys),
 	}
 	h.Damage, h.Risks, h.Lost = valueOf(s.Damage), valueOf(s.Risks), valueOf(s.Lost)
-	h.Cloning = valueOf(s.Cloning)
+	h.Cloning, h.WaitingClaims = valueOf(s.Cloning), valueOf(s.WaitingClaims)
 	for _, k := range valueOf(s.KMS) {
 		h.KMS = append(h.KMS, status.KMS{Name: k.Name, Err: k.Err})
 	}

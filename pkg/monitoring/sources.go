@@ -39,6 +39,8 @@ type Sources struct {
 	Risks func() []status.Risk
 	// Lost returns the objects of the cluster whose data is missing.
 	Lost func() status.Lost
+	// WaitingClaims returns the claims that wait on a lost node.
+	WaitingClaims func() []status.WaitingClaim
 	// Totals and Rates return the space and the I/O of each volume. meter.Meter documents them.
 	Totals func(context.Context) report.Usage
 	Rates  func(ctx context.Context, period time.Duration) (report.Usage, error)

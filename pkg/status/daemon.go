@@ -22,21 +22,22 @@ type Host struct {
 	// Machines is the reason why this holder of the CA has left a machine out of date.
 	Machines error
 	// CutOff is the reason why this machine gets no updates from the others.
-	CutOff      error
-	Keys        Keys
-	UnsavedKeys UnsavedKeys
-	KMS         []KMS
-	Reconcile   *report.Reconcile
-	Damage      []Damage
-	Risks       []Risk
-	Lost        Lost
-	Cloning     cloning.Risk
-	Replication Replication
-	Backups     []report.BackupTarget
-	Schedules   map[string]error
-	Failover    *Failover
-	Node        *Node
-	Fleet       *Fleet
+	CutOff        error
+	Keys          Keys
+	UnsavedKeys   UnsavedKeys
+	KMS           []KMS
+	Reconcile     *report.Reconcile
+	Damage        []Damage
+	Risks         []Risk
+	Lost          Lost
+	WaitingClaims []WaitingClaim
+	Cloning       cloning.Risk
+	Replication   Replication
+	Backups       []report.BackupTarget
+	Schedules     map[string]error
+	Failover      *Failover
+	Node          *Node
+	Fleet         *Fleet
 }
 
 // DriverField is a CSIDriver field with its actual and required values.
@@ -97,7 +98,7 @@ func (h Host) Examine(now time.Time) Results {
 		l = append(l, rule("kms "+k.Name, when(k.Err != nil, KMSUnhealthy, "KMS "+k.Name+" unhealthy", "%v", k.Err)))
 	}
 	l = slices.Concat(l, examineStorage(h.Reconcile, h.Failover != nil), examineSchedules(h.Schedules, h.Reconcile), examineBackups(h.Backups, h.Reconcile, now), h.Node.examine())
-	l = slices.Concat(l, h.examineDamage(), h.examineRisks(), h.Lost.examine())
+	l = slices.Concat(l, h.examineDamage(), h.examineRisks(), h.Lost.examine(), examineWaiting(h.WaitingClaims))
 	l = append(l, examineCloning(h.Cloning, h.Reconcile)...)
 	operations := count(h.Overdue, "operation")
 	l = append(l, rule("operations", when(h.Overdue > 0, OperationOverdue, operations+" overdue", "the locks of %s are still held after the timeout", operations)))

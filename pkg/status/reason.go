@@ -40,6 +40,7 @@ const (
 	ReconcileFailed Reason = "ReconcileFailed"
 	DatasetMissing  Reason = "DatasetMissing"
 	VolumeLost      Reason = "VolumeLost"
+	ClaimOnLostNode Reason = "ClaimOnLostNode"
 	SnapshotLost    Reason = "SnapshotLost"
 	DataDamaged     Reason = "DataDamaged"
 	DataAtRisk      Reason = "DataAtRisk"
@@ -145,6 +146,7 @@ var reasons = map[Reason]struct {
 	LastCheckFailed: {Warning, "see the daemon's log"},
 	ReconcileFailed: {Warning, ""},
 	DatasetMissing:  {Critical, "restore the dataset, or delete its claim and restart Tarn"},
+	ClaimOnLostNode: {Warning, ""},
 	VolumeLost:      {Critical, "look for the cause in `zpool history`, and restore the volume or delete the claim"},
 	SnapshotLost:    {Warning, "look in `zpool history` for a tool that prunes or promotes, stop it, and delete the VolumeSnapshot"},
 	DataDamaged:     {Critical, ""},

@@ -20,7 +20,7 @@ func twoRouters(t *testing.T) (s *site, cluster *fakekube.Cluster, q, r *machine
 	s, cluster = &site{T: t}, &fakekube.Cluster{}
 	account, err := kube.OpenAccount(fakekube.Serve(t, cluster))
 	s.must(err)
-	s.api = kube.NewClient(account, "test")
+	s.api = account
 	q, r = s.machine(certs.Router, "q").announce(oneHost), s.router(oneHost)
 	poll.Until(t, "both routers have certificates", func() bool { return q.id.CA() != nil && r.id.CA() != nil })
 	s.equal("CA", q.id.CA(), r.id.CA())

@@ -18,6 +18,7 @@ type cluster struct {
 	localAccess     bool              // keeps that value in the commands of the manual
 	isStock         bool              // removes the storage packages from each node: see hack/k8s/stock
 	keepsRoot       bool              // gives each node a root disk that outlasts a reboot
+	nodeGrace       string            // replaces the hour for which a node may be silent
 	pause           bool              // keeps the cluster after a failed step
 	writersNode     string            // where the writers have started
 	tokens          map[string]string // by user

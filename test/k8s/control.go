@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"strings"
 )
@@ -77,7 +78,7 @@ func (c *cluster) startControllers(ctx context.Context) (string, error) {
 	if err := c.daemon("controller-manager", c.program("kube-controller-manager"), "--kubeconfig="+c.kubeconfig("controller-manager"),
 		"--bind-address=127.0.0.1", "--cert-dir="+c.path("controller-manager"), "--leader-elect=false",
 		"--service-account-private-key-file="+c.path("accounts.key"), "--root-ca-file="+c.path("apiserver/apiserver.crt"),
-		"--node-monitor-grace-period=1h", // an emulated node can miss its heartbeats
+		"--node-monitor-grace-period="+cmp.Or(c.nodeGrace, "1h"), // an emulated node can miss its heartbeats
 		"--use-service-account-credentials=true", "--controllers="+strings.Join(controllers, ",")); err != nil {
 		return "", err
 	}

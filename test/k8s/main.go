@@ -23,7 +23,7 @@ import (
 const limit, suiteLimit = 3 * time.Hour, 24 * time.Hour
 
 func main() {
-	only := flag.String("only", "", "one part: manifests, claims, dead-node, nvme, move, local, router, join, defaults, upgrade, backup, rebind, plugin, import or manual; or e2e or e2e-counts for Kubernetes' own suite")
+	only := flag.String("only", "", "one part: manifests, claims, dead-node, node-loss, nvme, move, local, router, join, defaults, upgrade, backup, rebind, plugin, import or manual; or e2e or e2e-counts for Kubernetes' own suite")
 	programs := flag.String("programs", "", "folder with Kubernetes' programs: hack/k8s/binaries")
 	built := flag.String("built", "", "folder with this project's programs; work in progress and logs are put there too")
 	backupTools := flag.String("backup-tools", "", "backup, rebind, plugin and manual: folder with restic and rclone: hack/backup-tools")
@@ -60,6 +60,9 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 	case "dead-node":
 		c.slowTime = true
 		return c.run(ctx, c.startsTwoNodes, c.survivesDeadNode, func(ctx context.Context) error { return c.step(ctx, "no dataset is left", c.isEmpty) })
+	case "node-loss":
+		c.slowTime, c.keepsRoot, c.nodeGrace = true, true, "2m"
+		return c.run(ctx, c.outlivesWorker)
 	case "nvme":
 		c.slowTime = true
 		return c.run(ctx, c.startsTwoNodes, c.servesNVMe, c.claims)
@@ -107,7 +110,7 @@ func show(ctx context.Context, c *cluster, s suite, only string) error {
 	case "e2e-counts":
 		return s.count(ctx)
 	}
-	return fmt.Errorf("the part %q is unknown: use manifests, claims, dead-node, nvme, move, local, router, join, defaults, upgrade, backup, rebind, plugin, import, manual, e2e or e2e-counts", only)
+	return fmt.Errorf("the part %q is unknown: use manifests, claims, dead-node, node-loss, nvme, move, local, router, join, defaults, upgrade, backup, rebind, plugin, import, manual, e2e or e2e-counts", only)
 }
 
 // run starts the control plane and runs parts of the test. It keeps the logs on failure.

@@ -102,13 +102,15 @@ func (c *cluster) startNode(ctx context.Context, name string) (string, error) {
 
 func (c *cluster) rootDisk(node string) string { return c.path(node + "-root.img") }
 
-// copyRootDisk must precede the storage host's first boot with keepsRoot.
+// copyRootDisk must precede the nodes' first boot with keepsRoot.
 func (c *cluster) copyRootDisk(ctx context.Context) (string, error) {
 	dir, err := c.output(ctx, "hack/vm/image")
-	if err != nil {
-		return "", err
+	for _, node := range []string{nodeName, lateNode} {
+		if err == nil {
+			_, err = c.output(ctx, "cp", "--sparse=always", filepath.Join(strings.TrimSpace(dir), "root.ext4"), c.rootDisk(node))
+		}
 	}
-	return c.output(ctx, "cp", "--sparse=always", filepath.Join(strings.TrimSpace(dir), "root.ext4"), c.rootDisk(nodeName))
+	return "", err
 }
 
 // reboot shuts the storage host down, and waits until its kubelet has reported another boot.

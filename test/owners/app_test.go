@@ -12,16 +12,19 @@ import (
 	"testing"
 
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
+	"github.com/tarn-csi/tarn/test/lab/controlplane"
 )
 
 // tools has each way to deploy an application.
 var tools = map[string]func(*app) error{
-	"kubectl":        func(a *app) error { return a.pipeTo(kubernetes("kubectl"), "apply", "--filename=-") },
-	"kubectl-server": func(a *app) error { return a.pipeTo(kubernetes("kubectl"), "apply", "--server-side", "--filename=-") },
-	"flux":           func(a *app) error { return a.pipeTo(ownerTool("flux")) },
-	"flux-force":     func(a *app) error { return a.pipeTo(ownerTool("flux"), "-force") },
-	"helm3":          func(a *app) error { return a.upgrade("helm3") },
-	"helm4":          func(a *app) error { return a.upgrade("helm4") },
+	"kubectl": func(a *app) error { return a.pipeTo(controlplane.Program("kubectl"), "apply", "--filename=-") },
+	"kubectl-server": func(a *app) error {
+		return a.pipeTo(controlplane.Program("kubectl"), "apply", "--server-side", "--filename=-")
+	},
+	"flux":       func(a *app) error { return a.pipeTo(ownerTool("flux")) },
+	"flux-force": func(a *app) error { return a.pipeTo(ownerTool("flux"), "-force") },
+	"helm3":      func(a *app) error { return a.upgrade("helm3") },
+	"helm4":      func(a *app) error { return a.upgrade("helm4") },
 }
 
 // claim is the part of a claim's manifest that differs from the others.
@@ -73,7 +76,7 @@ func (a *app) manifests() string {
 }
 
 func (a *app) pipeTo(program string, args ...string) error {
-	_, err := output(a.t, a.as("admin"), a.manifests(), program, args...)
+	_, err := controlplane.Output(a.t, a.As("admin"), a.manifests(), program, args...)
 	return err
 }
 
@@ -83,7 +86,7 @@ func (a *app) upgrade(helm string) error {
 	for name, text := range map[string]string{"Chart.yaml": fmt.Sprintf("apiVersion: v2\nname: app\nversion: %d.0.0\n", a.version), "templates/app.yaml": a.manifests()} {
 		rig.Must(a.t, os.WriteFile(filepath.Join(chart, name), []byte(text), 0o600))
 	}
-	_, err := output(a.t, a.as("admin"), "", ownerTool(helm), "upgrade", "--install", "--namespace="+a.namespace, "app", chart)
+	_, err := controlplane.Output(a.t, a.As("admin"), "", ownerTool(helm), "upgrade", "--install", "--namespace="+a.namespace, "app", chart)
 	return err
 }
 
@@ -124,8 +127,8 @@ func (a *app) deploysAsBefore() {
 
 // tryPlugin runs `kubectl tarn` for the namespace, as the operator.
 func (a *app) tryPlugin(line string, env ...string) (string, error) {
-	env = slices.Concat(env, a.as("operator"), []string{"PATH=" + a.dir, "TARN_CONFIG=" + a.path("router.yaml")})
-	return output(a.t, env, "", built("kubectl-tarn"), append(strings.Fields(line), "--namespace="+a.namespace)...)
+	env = slices.Concat(env, a.As("operator"), []string{"PATH=" + a.Dir, "TARN_CONFIG=" + a.Path("router.yaml")})
+	return controlplane.Output(a.t, env, "", built("kubectl-tarn"), append(strings.Fields(line), "--namespace="+a.namespace)...)
 }
 
 func (a *app) plugin(line string) string {

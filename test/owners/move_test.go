@@ -3,8 +3,6 @@
 package owners
 
 import (
-	"context"
-	"encoding/json"
 	"os"
 	"strings"
 	"testing"
@@ -15,13 +13,6 @@ import (
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/lab/markdown"
 )
-
-// rawAPI implements kube.Getter.
-type rawAPI struct{ *app }
-
-func (a rawAPI) Get(_ context.Context, path string, into any) error {
-	return json.Unmarshal([]byte(a.kubectl(a.t, "get", "--raw="+path)), into)
-}
 
 // follow runs the kubectl commands in a section of a page.
 func (a *app) follow(page, anchor string, names *strings.Replacer) {
@@ -50,7 +41,9 @@ func moveToAnotherNamespace(t *testing.T, s *site) {
 
 	// The daemon does the next three steps by itself.
 	v := report.Entry{ID: "tank/" + name, UUID: s.host.Property(rig.Parent+"/"+name, volume.PropUUID), Owner: volume.Owner{Volume: name}}
-	binding, err := kube.ReadBinding(t.Context(), rawAPI{from}, tarnDriver, v)
+	api, err := kube.Open(s.Path("admin"))
+	rig.Must(t, err)
+	binding, err := kube.ReadBinding(t.Context(), api, tarnDriver, v)
 	rig.Must(t, err)
 	rig.Must(t, s.host.Provisioner().RecordClaim(t.Context(), binding))
 	to.plugin("backup run data")

@@ -25,6 +25,7 @@ import (
 	"github.com/tarn-csi/tarn/test/fake/fakesite"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
 	"github.com/tarn-csi/tarn/test/inprocess/storage"
+	"github.com/tarn-csi/tarn/test/lab/controlplane"
 )
 
 const tarnDriver, oldDriver = install.DefaultDriver, "zfs.csi.openebs.io"
@@ -44,11 +45,11 @@ func newSite(t *testing.T) *site {
 	s.startHost(t)
 	self, err := os.Executable()
 	rig.Must(t, err)
-	rig.Must(t, os.Symlink(self, s.path("kubectl")))
+	rig.Must(t, os.Symlink(self, s.Path("kubectl")))
 
 	const class = "{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: %s}, provisioner: %s, allowVolumeExpansion: true}"
 	const snapshotClass = "{apiVersion: snapshot.storage.k8s.io/v1, kind: VolumeSnapshotClass, metadata: {name: %s}, driver: %s, deletionPolicy: Delete}"
-	s.kubectl(t, "create", "--filename="+kubernetes("crd"))
+	s.kubectl(t, "create", "--filename="+controlplane.Program("crd"))
 	s.create(t, `{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: zfsvolumes.zfs.openebs.io},
   spec: {group: zfs.openebs.io, scope: Namespaced, names: {kind: ZFSVolume, plural: zfsvolumes}, versions: [{name: v1, served: true, storage: true,
     schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}}`)
@@ -98,7 +99,7 @@ func (s *site) startHost(t *testing.T) {
 	}.ForRouters()
 	machine.Calls.HandleCommands(t.Context(), commands)
 	machine.Start(directory.Online)
-	s.write(t, "router.yaml", machines.RouterSettings())
+	s.Write(t, "router.yaml", machines.RouterSettings())
 }
 
 // takeOver only remembers which driver has a dataset. Package mover has its own tests.

@@ -58,6 +58,7 @@ type state struct {
 	location        directory.Status
 	host            status.FleetHost
 	routed          status.FleetPool
+	waiting         []status.WaitingClaim
 }
 
 // healthy returns a state that is just within each limit.
@@ -96,7 +97,7 @@ func (s *state) sources() monitoring.Sources {
 		CutOff: always(s.cutOff), AddressChange: always(s.addressChange), UnsavedKeys: always(s.unsaved),
 		Keys: always(s.keys), KMS: always([]kms.Status{s.kms}), LastReconcile: always(s.reconciled), Backups: always([]report.BackupTarget{s.target}),
 		Replicas: always([]report.Replica{s.replica}), Standby: s.standby, Failover: always(s.failover),
-		Damage: always([]status.Damage{s.damage}), Lost: always(s.lost), Risks: always([]status.Risk{s.risk}), Filesystems: always(s.filesystems),
+		Damage: always([]status.Damage{s.damage}), Lost: always(s.lost), WaitingClaims: always(s.waiting), Risks: always([]status.Risk{s.risk}), Filesystems: always(s.filesystems),
 		Schedules: always(map[string]error{s.volume.ID: s.schedule}), Isolation: always(s.isolation), MissingPaths: always(s.paths),
 		Cloning:   always(s.cloning),
 		NodeStats: always(s.node), Locations: always(directory.Locations{{Pool: "tank", Protocol: "cable"}: {Status: s.location, Reason: "the cause"}}),
@@ -246,6 +247,9 @@ var table = []row{
 	{"LastCheckFailed", warning, "last check failed", ofHost, func(s *state) { s.reconciled.Err = errCause }},
 	{"ReconcileFailed", warning, "1 volume degraded", ofHost, func(s *state) { s.volume.Trouble = "the cause" }},
 	{"DatasetMissing", critical, "1 volume missing", ofHost, func(s *state) { s.reconciled.Lost, s.volume.ID = []report.Entry{s.volume.Entry}, "tank/other" }},
+	{"ClaimOnLostNode", warning, "shop/data waits on the lost node worker-1", local, func(s *state) {
+		s.waiting = []status.WaitingClaim{{Claim: "shop/data", Node: "worker-1", Why: "the cause", Remedy: "the remedy"}}
+	}},
 	{"VolumeLost", critical, "1 claim without a volume", local, func(s *state) { s.lost.Claims = []string{"shop/data"} }},
 	{"SnapshotLost", warning, "2 snapshots lost", local, func(s *state) { s.lost.Snapshots = []string{"shop/monday", "shop/tuesday"} }},
 	ofVolume("PropertiesUnreadable", volume.Inaccessible),

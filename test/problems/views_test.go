@@ -3,7 +3,9 @@ package problems
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -29,6 +31,8 @@ import (
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/fake/fakesite"
 	"github.com/tarn-csi/tarn/test/poll"
+
+	"k8s.io/client-go/rest"
 )
 
 func TestEachViewShowsEachProblem(t *testing.T) {
@@ -146,25 +150,28 @@ func (r row) wantEvents(t *testing.T, findings []kube.Finding) {
 }
 
 // eventLog is an API server that only creates events.
-type eventLog struct {
-	kube.RecorderAPI
-	reasons []string
-}
+type eventLog struct{ reasons []string }
 
-func (l *eventLog) Create(_ context.Context, _ string, event, _ any) error {
-	l.reasons = append(l.reasons, event.(kube.Event).Reason)
-	return nil
+func (l *eventLog) RoundTrip(r *http.Request) (*http.Response, error) {
+	var event struct{ Reason string }
+	err := json.NewDecoder(r.Body).Decode(&event)
+	l.reasons = append(l.reasons, event.Reason)
+	return &http.Response{StatusCode: http.StatusCreated, Body: io.NopCloser(strings.NewReader("{}"))}, err
 }
 
 // events returns the reasons of the events that are sent if each phase lasts a minute.
 func events(t *testing.T, phases ...[]kube.Finding) []string {
 	var api eventLog
 	synctest.Test(t, func(t *testing.T) {
+		client, err := kube.New(&rest.Config{Transport: &api}, "tarn")
+		if err != nil {
+			t.Fatal(err)
+		}
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(len(phases))*time.Minute-time.Second)
 		defer cancel()
 		current := func() []kube.Finding { return phases[time.Since(began)/time.Minute] }
-		kube.NewRecorder(kube.RecorderConfig{Pod: kube.Reference{Name: "tarn"}, API: &api, Findings: current, OnSend: func(error) {}, Log: quiet.Logger()}).Run(ctx)
+		kube.NewRecorder(kube.RecorderConfig{Pod: kube.Reference{Name: "tarn"}, API: client, Findings: current, OnSend: func(error) {}, Log: quiet.Logger()}).Run(ctx)
 	})
 	return api.reasons
 }

@@ -314,6 +314,7 @@ values:
     defaults: {form: word, optional: true, words: ["0.4", "0.6"], want: 'empty, unless the installation has been made with "0.6" or "0.4"'}
     localAccess: *bool
     localOnly: *bool
+    movePodsAfter: {form: duration, zero: '(?i)^(never|false|no|off)$', min: 0, leastNonzero: 1, max: 86400, whole: true, want: 'never, or whole seconds from 1s to 24h'}
     hosts: *hosts
     sharedCertificates: *bool
     replication: {form: misplaced, use: hosts or controllerConfig.replication}

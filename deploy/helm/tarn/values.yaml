@@ -19,6 +19,10 @@ localAccess: false
 # nor iscsid, and it can be drained. Omit its address in `hosts`, so that no router runs (docs/single-machine.md).
 localOnly: false
 
+# How long Kubernetes must have marked a node as unreachable before Tarn moves its pods with volumes (docs/node-loss.md).
+# "never" turns that off, and removes Tarn's right to delete pods.
+movePodsAfter: 30s
+
 # A suffix for a second release in the same cluster. It applies to object names, the driver name, sockets and host
 # directories. A second release also needs different ports.
 nameSuffix: ""
@@ -127,6 +131,7 @@ router:
     node-restriction.kubernetes.io/tarn-router: "true"
   # Do not tolerate all taints, or a router stays on a failed node.
   tolerations:
+  - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
   - {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
   affinity: {}
   podLabels: {}

@@ -25,6 +25,8 @@ type Description struct {
 	// Host and Volume are unset if the pool cannot be read.
 	Host   string      `json:"host,omitempty"`
 	Volume *api.Volume `json:"volume,omitempty"`
+	// Problems has those of the claim that only the cluster shows. Describe does not set it.
+	Problems []string `json:"problems,omitempty"`
 	// Standbys is set instead of Volume. It lists the other copies of the pool.
 	Standbys []Replica `json:"standbys,omitempty"`
 	// Backups lists what the repositories have of the volume, oldest first. BackupsError explains what it may lack.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/chap"
 	"github.com/tarn-csi/tarn/pkg/base/hostroot"
-	"github.com/tarn-csi/tarn/pkg/base/version"
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/fleet/machines"
 	"github.com/tarn-csi/tarn/pkg/fleet/machines/member"
@@ -40,15 +39,10 @@ func Open(c config.Config, report func(...any)) (Machine, error) {
 	if c.MasterKeySecret == "" {
 		return m, nil
 	}
-	open := kube.OpenPodAccount
-	if c.Kubeconfig != "" {
-		open = func() (*kube.Account, error) { return kube.OpenKubeconfig(c.Kubeconfig) }
-	}
-	account, err := open()
-	if account == nil {
+	var err error
+	if m.cluster, err = kube.Open(c.Kubeconfig); m.cluster == nil {
 		return m, errors.Join(err, fmt.Errorf("cannot reach the Secret %s: mount the pod's service account, or set --kubeconfig", c.MasterKeySecret))
 	}
-	m.cluster = kube.NewClient(account, "tarn/"+version.Version)
 	return m, nil
 }
 

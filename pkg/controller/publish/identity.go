@@ -10,6 +10,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/pool"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/datapath/export"
 	"github.com/tarn-csi/tarn/pkg/volume"
 )
@@ -70,6 +71,26 @@ func (pb *Publisher) HasEnded(ctx context.Context, access volume.Access) (bool, 
 			return false, err
 		}
 		return pb.issuesIDs(r) && r.HasEnded(access.Node, access.Publication), nil
+	})
+}
+
+// NodeAccess reads a node's access from the volume's own properties. It fails unless this host serves the pool.
+// A volume that does not exist is published to no node.
+func (pb *Publisher) NodeAccess(ctx context.Context, volumeID, node string) (report.NodeAccess, error) {
+	id, err := pb.pools.ParseVolumeID(volumeID)
+	if err != nil {
+		return report.NodeAccess{}, err
+	}
+	return op.Get(ctx, pb.pools.ReadVolume("read a publication", id), func(ctx context.Context) (a report.NodeAccess, _ error) {
+		_, r, err := pb.pools.Load(ctx, id, pool.AllowLocked)
+		if err != nil {
+			return report.NodeAccess{ShutsOut: true}, fault.IgnoreNotFound(err)
+		}
+		for name, publication := range r.Publications {
+			a.IsPublished, a.IsLocal = a.IsPublished || name == node, a.IsLocal || publication.IsLocal()
+		}
+		a.ShutsOut = pb.issuesIDs(r)
+		return a, nil
 	})
 }
 

@@ -125,3 +125,12 @@ type Health struct {
 	VolumeID   string
 	Conditions []volume.Condition
 }
+
+// NodeAccess is what a storage host knows about one node's access to a volume.
+type NodeAccess struct {
+	IsPublished bool `json:"published"`
+	// IsLocal is true if a pod on the host itself has the volume, whatever its node is called.
+	IsLocal bool `json:"local"`
+	// ShutsOut is true if a later publication to the node would refuse the writes of the present one.
+	ShutsOut bool `json:"shutsOut"`
+}

@@ -59,7 +59,7 @@ func TestARouterCreatesTheMasterKeyForTheFirstHost(t *testing.T) {
 	})))
 	must(t, err)
 	pools := &world{}
-	host := &Keeper{API: kube.NewClient(account, "test"), Pools: pools, Secret: router.Secret, Log: router.Log}
+	host := &Keeper{API: account, Pools: pools, Secret: router.Secret, Log: router.Log}
 	host.Enroller = &Enroller{Dir: dir, Role: certs.Host, Node: "a", Log: host.Log, Enroll: func(func([]byte) ([]byte, error)) error { return nil }}
 	if host.identity(ctx) != nil || host.Problems()[status.MasterKeyMissing] != "" {
 		t.Errorf("before its certificate, the host has a key or the problems %v", host.Problems())

@@ -94,7 +94,7 @@ func (w *world) keeper(t *testing.T) *Keeper {
 	must(t, err)
 	log, _ := logs.NewNullLogger()
 	return &Keeper{
-		API: kube.NewClient(account, "test"), Pools: w, Secret: "tarn-master-key", ConfigMap: "tarn-key-service", NodeAccount: "tarn-node",
+		API: account, Pools: w, Secret: "tarn-master-key", ConfigMap: "tarn-key-service", NodeAccount: "tarn-node",
 		HostAccount: "tarn-controller",
 		Hosts:       []string{"127.0.0.1"}, Listen: func() (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }, Log: log,
 	}

@@ -25,8 +25,11 @@ const (
 
 // Object is any stored object.
 type Object struct {
-	Metadata Metadata       `json:"metadata"`
-	Spec     map[string]any `json:"spec"`
+	// Only the events of a watch have APIVersion and Kind.
+	APIVersion string         `json:"apiVersion,omitempty"`
+	Kind       string         `json:"kind,omitempty"`
+	Metadata   Metadata       `json:"metadata"`
+	Spec       map[string]any `json:"spec"`
 	// Data is the content of a Secret.
 	Data map[string][]byte `json:"data,omitempty"`
 	// An event has these fields.
@@ -194,9 +197,10 @@ func Kubeconfig(t testing.TB, h http.Handler) string {
 	t.Helper()
 	dir, host, port := Serve(t, h)
 	path := filepath.Join(dir, "kubeconfig")
-	if err := os.WriteFile(path, fmt.Appendf(nil, `clusters: [{cluster: {server: "https://%s", certificate-authority: ca.crt}}]
-users: [{user: {tokenFile: token}}]
-contexts: [{context: {namespace: tarn}}]
+	if err := os.WriteFile(path, fmt.Appendf(nil, `clusters: [{name: fake, cluster: {server: "https://%s", certificate-authority: ca.crt}}]
+users: [{name: fake, user: {tokenFile: token}}]
+contexts: [{name: fake, context: {cluster: fake, user: fake, namespace: tarn}}]
+current-context: fake
 `, net.JoinHostPort(host, port)), 0o600); err != nil {
 		t.Fatal(err)
 	}

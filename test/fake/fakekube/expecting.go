@@ -11,7 +11,7 @@ import (
 // claims and VolumeSnapshots are in the namespace shop, and are named after the end of the ID.
 func Expecting(other http.Handler, driver string, ids ...string) http.Handler {
 	const contents = "/apis/snapshot.storage.k8s.io/v1/volumesnapshotcontents"
-	items := map[string][]string{}
+	items, kinds := map[string][]string{}, map[string]string{contents: "VolumeSnapshotContentList", Volumes: "PersistentVolumeList"}
 	for _, id := range ids {
 		if _, name, isSnapshot := strings.Cut(id, "@"); isSnapshot {
 			items[contents] = append(items[contents], fmt.Sprintf(
@@ -23,7 +23,7 @@ func Expecting(other http.Handler, driver string, ids ...string) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if list := items[r.URL.Path]; list != nil {
-			_, _ = fmt.Fprintf(w, `{"items":[%s]}`, strings.Join(list, ",")) // the client may have left
+			_, _ = fmt.Fprintf(w, `{"kind":%q,"items":[%s]}`, kinds[r.URL.Path], strings.Join(list, ",")) // the client may have left
 			return
 		}
 		other.ServeHTTP(w, r)

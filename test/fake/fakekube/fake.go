@@ -16,7 +16,7 @@ import (
 const token = "secret"
 
 // Serve serves h until the test ends, to callers with the account's token. It returns
-// the arguments for kube.Open. The account's namespace is tarn.
+// the arguments for kube.OpenAccount. The account's namespace is tarn.
 func Serve(t testing.TB, h http.Handler) (dir, host, port string) {
 	t.Helper()
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -24,6 +24,7 @@ func Serve(t testing.TB, h http.Handler) (dir, host, port string) {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
+		w.Header().Set("Content-Type", "application/json")
 		h.ServeHTTP(w, r)
 	}))
 	s.EnableHTTP2 = true

@@ -22,6 +22,7 @@ func (c *Cluster) record(kind, path string, o Object) {
 	if !claimPath.MatchString(path) {
 		return
 	}
+	o.APIVersion, o.Kind = "v1", "PersistentVolumeClaim"
 	if c.changes = append(c.changes, change{kind, o, c.version}); c.changed != nil {
 		close(c.changed)
 		c.changed = nil

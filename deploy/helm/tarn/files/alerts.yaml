@@ -457,6 +457,13 @@ groups:
         annotations:
           summary: Bound claims have no volume in their pool (job {{ $labels.job }})
           description: Their pods cannot start. `tarn status` names the claims. Restore the volumes, or delete the claims.
+      - alert: TarnClaimOnLostNode
+        expr: max by (job) (tarn_problems{reason="ClaimOnLostNode"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Claims wait on a lost node (job {{ $labels.job }})
+          description: Their pods cannot move by themselves. `tarn status` names each claim, the cause and the remedy.
       - alert: TarnSnapshotLost
         expr: max by (job) (tarn_problems{reason="SnapshotLost"}) > 0
         for: 15m

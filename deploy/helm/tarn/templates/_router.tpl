@@ -5,7 +5,9 @@ nodeNames: []
 hostNetwork: false
 keyServiceAddresses: []
 nodeSelector: {kubernetes.io/os: linux, node-restriction.kubernetes.io/tarn-router: "true"}
-tolerations: [{key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}]
+tolerations:
+- {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
+- {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
 priorityClassName: system-cluster-critical
 resources: {requests: {cpu: "", memory: ""}}
 sidecarResources: {requests: {cpu: "", memory: ""}, limits: {memory: 256Mi}}

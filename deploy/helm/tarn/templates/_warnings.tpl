@@ -16,7 +16,8 @@
   {{- $keys := list "router.nodeNames" "router.hostNetwork" "router.keyServiceAddresses" "router.extraEnv" "routerConfig" }}
   {{- include "tarn.warnIfSet" (list $values $keys "set hosts") }}
 {{- end }}
-{{- if and (rest $values.hosts) (eq (len $values.router.nodeNames) 1) }}
+{{- $isOnWorker := not (and $values.controller.enabled (has (first $values.router.nodeNames) $values.controller.nodeNames)) }}
+{{- if and $values.hosts (or (rest $values.hosts) $isOnWorker) (eq (len $values.router.nodeNames) 1) }}
   {{- $text := "all routers run on %s, so no volume of any host can be attached while it is down: list two nodes in router.nodeNames" }}
   {{- include "tarn.warn" (list $values (printf $text (first $values.router.nodeNames))) }}
 {{- end }}

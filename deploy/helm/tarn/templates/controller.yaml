@@ -111,6 +111,7 @@ spec:
         - name: TARN_KEY_SERVICE_NODE_ACCOUNT
           value: tarn-node{{ .Values.nameSuffix }}
         {{- include "tarn.sidecars.renewal" .Values | nindent 8 }}
+        {{- include "tarn.nodeLoss.env" .Values | nindent 8 }}
         {{- end }}
         {{- if .Values.metrics.enabled }}
         - name: TARN_HTTP_ADDRESS

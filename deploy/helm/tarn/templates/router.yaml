@@ -93,6 +93,7 @@ spec:
         - name: TARN_KEY_SERVICE_ADDRESS
           value: {{ join "," $router.keyServiceAddresses | default (printf "$(%s_SERVICE_HOST)" (upper $service | replace "-" "_")) | quote }}
         {{- include "tarn.sidecars.renewal" .Values | nindent 8 }}
+        {{- include "tarn.nodeLoss.env" .Values | nindent 8 }}
         {{- if .Values.metrics.enabled }}
         - {name: TARN_HTTP_ADDRESS, value: ":{{ .Values.ports.routerMetrics }}"}
         {{- end }}

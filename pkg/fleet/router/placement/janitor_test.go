@@ -17,7 +17,7 @@ func placedInA(t *testing.T) (*fakekube.Cluster, Store) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	store := kube.Placements{API: kube.NewClient(account, "test"), Driver: "tarn.example"}
+	store := kube.Placements{API: account, Driver: "tarn.example"}
 	if _, _, err := store.Create(t.Context(), "v", "a"); err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ const claimsPerPass = 100
 
 // TrackClaims reads the claims of volumes for their hosts, until ctx ends or the service account turns out
 // to lack the permission.
-func (p *Poller) TrackClaims(ctx context.Context, api kube.Getter, driver string) {
+func (p *Poller) TrackClaims(ctx context.Context, api *kube.Client, driver string) {
 	op.Every(ctx, pollInterval, func() bool {
 		err := p.updateClaims(ctx, api, driver)
 		if kube.StatusCode(err) == http.StatusForbidden {
@@ -29,7 +29,7 @@ func (p *Poller) TrackClaims(ctx context.Context, api kube.Getter, driver string
 	})
 }
 
-func (p *Poller) updateClaims(ctx context.Context, api kube.Getter, driver string) error {
+func (p *Poller) updateClaims(ctx context.Context, api *kube.Client, driver string) error {
 	last := p.last.Load()
 	var members []member
 	for i, m := range last.members {
@@ -43,7 +43,7 @@ func (p *Poller) updateClaims(ctx context.Context, api kube.Getter, driver strin
 	return errors.Join(errs...)
 }
 
-func (m member) updateClaims(ctx context.Context, api kube.Getter, driver string, limit int) error {
+func (m member) updateClaims(ctx context.Context, api *kube.Client, driver string, limit int) error {
 	due, err := takeClaims.Call(ctx, m, limit)
 	for _, v := range due {
 		b, readErr := kube.ReadBinding(ctx, api, driver, v)

@@ -12,6 +12,6 @@ func (r *Reader) SetTimeout(d time.Duration) { r.timeout = d }
 
 func (p *Poller) Poll(ctx context.Context) { p.poll(ctx) }
 
-func (p *Poller) UpdateClaims(ctx context.Context, api kube.Getter) error {
+func (p *Poller) UpdateClaims(ctx context.Context, api *kube.Client) error {
 	return p.updateClaims(ctx, api, config.DefaultDriverName)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,9 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/retry"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/volume"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // api is an API server with the claim shop/data. A version is an index of history.
@@ -40,7 +42,7 @@ const lag = time.Second
 
 func (a *api) failure(of string) error {
 	if code := a.failures[of]; code != 0 {
-		return &kube.Error{Code: code}
+		return &apierrors.StatusError{ErrStatus: metav1.Status{Code: int32(code)}}
 	}
 	return nil
 }
@@ -60,7 +62,7 @@ func (a *api) WatchClaims(ctx context.Context, version string, handle func(kube.
 		var due []kube.ClaimChange
 		a.mu.Lock()
 		if err = a.failure("claims"); err == nil && next < a.oldest {
-			err = &kube.Error{Code: http.StatusGone}
+			err = apierrors.NewResourceExpired("too old")
 		}
 		if err == nil && !a.isSilent {
 			due, next = a.history[next:], len(a.history)

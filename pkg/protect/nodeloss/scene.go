@@ -1,0 +1,167 @@
+package nodeloss
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
+
+	"github.com/tarn-csi/tarn/pkg/controller/report"
+	"github.com/tarn-csi/tarn/pkg/status"
+)
+
+// scene is everything that a pass has read about one lost node. Its methods have no side effects.
+type scene struct {
+	driver, node string
+	taint        *corev1.Taint
+	now          time.Time
+	// isOff is true if Tarn only reports. pods and answers are empty then.
+	isOff bool
+	// hasRefuge is true if another node accepts pods.
+	hasRefuge   bool
+	pods        []pod
+	attachments []attachment
+	// answers has an entry for each volume of the pods and the attachments, by its ID.
+	answers map[string]answer
+}
+
+type attachment struct {
+	*storagev1.VolumeAttachment
+	claim
+}
+
+// answer is what a volume's host has said about the node.
+type answer struct {
+	report.NodeAccess
+	err error
+}
+
+// hindrance is the reason why something cannot leave the node yet, or the zero value.
+type hindrance struct{ why, remedy string }
+
+func (s scene) taintRemedy() string {
+	return "once that machine is off, run `kubectl taint node " + s.node + " " + corev1.TaintNodeOutOfService + "=nodeshutdown:NoExecute`"
+}
+
+// hindersVolume returns what keeps Tarn from taking a volume from the node.
+func (s scene) hindersVolume(c claim) hindrance {
+	switch a := s.answers[c.volumeID]; {
+	case a.err != nil:
+		return hindrance{fmt.Sprintf("the host of %s does not answer (%v)", c.name, a.err), "repair that host, or promote its standby"}
+	case a.IsLocal:
+		return hindrance{c.name + " is mounted on the storage host itself", "repair the kubelet of that host"}
+	case !a.ShutsOut:
+		return hindrance{"the host of " + c.name + " could not shut the node out when it returns", "upgrade all hosts, or " + s.taintRemedy()}
+	case !s.hasRefuge:
+		return hindrance{"no other node is ready for pods", "repair or uncordon a node"}
+	}
+	return hindrance{}
+}
+
+// hindersPod returns what keeps Tarn from deleting a pod.
+func (s scene) hindersPod(p pod) (h hindrance) {
+	if why := p.whyStays(s.driver, s.taint, s.now); why != "" {
+		return hindrance{"pod " + p.name() + " " + why, s.taintRemedy()}
+	}
+	for _, c := range p.claims {
+		h = cmp.Or(h, s.hindersVolume(c))
+	}
+	return h
+}
+
+// hindersAttachment returns what keeps Tarn from deleting an attachment, once its pods are terminating.
+func (s scene) hindersAttachment(a attachment) hindrance {
+	h := s.hindersVolume(a.claim)
+	for _, p := range s.pods {
+		isUnknown := func(c claim) bool { return c.name == a.name && c.pv == "" }
+		if p.uses(a.pv) || slices.ContainsFunc(p.claims, isUnknown) {
+			h = cmp.Or(h, s.hindersPod(p))
+		}
+	}
+	return h
+}
+
+// toEvict returns the pods whose deletion can begin.
+func (s scene) toEvict() []pod {
+	return slices.DeleteFunc(slices.Clone(s.pods), func(p pod) bool { return p.isTerminating() || s.hindersPod(p) != hindrance{} })
+}
+
+// toDetach returns the attachments that only terminating pods use, or none. A pod that was not terminating would keep
+// running without its volume if the node returned.
+func (s scene) toDetach() []attachment {
+	return slices.DeleteFunc(slices.Clone(s.attachments), func(a attachment) bool {
+		isNeeded := slices.ContainsFunc(s.pods, func(p pod) bool { return p.uses(a.pv) && !p.isTerminating() })
+		return a.DeletionTimestamp != nil || isNeeded || s.hindersAttachment(a) != hindrance{}
+	})
+}
+
+// toRelease returns the terminating pods whose volumes the hosts have all revoked.
+func (s scene) toRelease() []pod {
+	return slices.DeleteFunc(slices.Clone(s.pods), func(p pod) bool {
+		return !p.isTerminating() || p.isForced() || s.hindersPod(p) != hindrance{} || slices.ContainsFunc(p.claims, s.isGranted)
+	})
+}
+
+func (s scene) isGranted(c claim) bool {
+	_, isAttached := s.attachmentOf(c)
+	return isAttached || s.answers[c.volumeID].IsPublished
+}
+
+func (s scene) attachmentOf(c claim) (attachment, bool) {
+	if i := slices.IndexFunc(s.attachments, func(a attachment) bool { return a.pv == c.pv }); i >= 0 {
+		return s.attachments[i], true
+	}
+	return attachment{}, false
+}
+
+// hindersMove returns what keeps any step of a pod's move from ending.
+func (s scene) hindersMove(p pod) hindrance {
+	h := s.hindersPod(p)
+	for _, c := range p.ourClaims() {
+		if a, isAttached := s.attachmentOf(c); isAttached {
+			h = cmp.Or(h, s.hindersAttachment(a), detachFailure(a))
+		} else if p.isTerminating() && s.isGranted(c) {
+			h = cmp.Or(h, hindrance{c.name + " is still published, although its VolumeAttachment is gone", "run `tarn unpublish " + c.volumeID + " " + s.node + "` on its host"})
+		}
+	}
+	if p.isForced() && len(p.Finalizers) > 0 {
+		h = cmp.Or(h, hindrance{"pod " + p.name() + " has the finalizers " + strings.Join(p.Finalizers, ", "), "repair the controller that removes them"})
+	}
+	return h
+}
+
+func detachFailure(a attachment) hindrance {
+	if failure := a.Status.DetachError; failure != nil {
+		return hindrance{"the detachment of " + a.name + " fails (" + failure.Message + ")", "remove that cause, and Tarn continues by itself"}
+	}
+	return hindrance{}
+}
+
+// waiting returns each claim that the node keeps from other pods, in the order of their names.
+func (s scene) waiting() (list []status.WaitingClaim) {
+	found := map[string]hindrance{}
+	for _, p := range s.pods {
+		for _, c := range p.ourClaims() {
+			if !p.belongsToNode() || !c.isShared {
+				found[c.name] = cmp.Or(found[c.name], s.hindersMove(p))
+			}
+		}
+	}
+	for _, a := range s.attachments {
+		if s.isOff {
+			found[a.name] = hindrance{"automatic moves are off", s.taintRemedy()}
+		} else if !slices.ContainsFunc(s.pods, func(p pod) bool { return p.uses(a.pv) }) {
+			found[a.name] = cmp.Or(s.hindersAttachment(a), detachFailure(a))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(found)) {
+		h := cmp.Or(found[name], hindrance{"Tarn is about to move it", "wait two minutes"})
+		list = append(list, status.WaitingClaim{Claim: name, Node: s.node, Why: h.why, Remedy: h.remedy})
+	}
+	return list
+}
