@@ -51,7 +51,7 @@ func addedAnnotations(o *corev1.PersistentVolumeClaim) (keys []string) {
 	return keys
 }
 
-func claimOf(o *corev1.PersistentVolumeClaim, driver string) Claim {
+func claimFrom(o *corev1.PersistentVolumeClaim, driver string) Claim {
 	return Claim{
 		Reference: Reference{"v1", "PersistentVolumeClaim", o.Namespace, o.Name, string(o.UID)}, Annotations: o.Annotations, BelongsToPod: belongsToPod(o),
 		HasVolume:  o.Spec.VolumeName != "" && cmp.Or(o.Annotations["volume.kubernetes.io/storage-provisioner"], driver) == driver,

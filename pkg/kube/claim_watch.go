@@ -25,7 +25,7 @@ type ClaimChange struct {
 func (c Cluster) Claims(ctx context.Context) (all []Claim, version string, _ error) {
 	list, version, err := ListAll[*corev1.PersistentVolumeClaim](ctx, c.API.Core.PersistentVolumeClaims("").List, metav1.ListOptions{})
 	for _, o := range list {
-		all = append(all, claimOf(o, c.Driver))
+		all = append(all, claimFrom(o, c.Driver))
 	}
 	return all, version, err
 }
@@ -50,7 +50,7 @@ func (c Cluster) WatchClaims(ctx context.Context, version string, handle func(Cl
 		case change.Type == watch.Bookmark:
 			handle(ClaimChange{Version: o.ResourceVersion})
 		default:
-			handle(ClaimChange{claimOf(o, c.Driver), change.Type == watch.Deleted, o.ResourceVersion})
+			handle(ClaimChange{claimFrom(o, c.Driver), change.Type == watch.Deleted, o.ResourceVersion})
 		}
 	}
 	return nil

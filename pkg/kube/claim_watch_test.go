@@ -30,7 +30,7 @@ func TestOnlyWorkingSpaceBelongsToAPod(t *testing.T) {
 	} {
 		var o corev1.PersistentVolumeClaim
 		must(t, json.Unmarshal([]byte(`{"metadata": {`+metadata+"}}"), &o))
-		if claimOf(&o, "tarn").BelongsToPod != want {
+		if claimFrom(&o, "tarn").BelongsToPod != want {
 			t.Errorf("%s: want %t", metadata, want)
 		}
 	}
@@ -91,7 +91,7 @@ func TestAnAnnotationIsAddedIfItsToolHasNotWrittenTheSpec(t *testing.T) {
 	err := json.Unmarshal([]byte(`{"metadata": {"managedFields": [
 		{"manager": "kustomize-controller", "fieldsV1": {"f:metadata": {"f:annotations": {"f:in-git": {}}}, "f:spec": {"f:accessModes": {}}}},
 		{"manager": "kubectl-annotate", "fieldsV1": {"f:metadata": {"f:annotations": {".": {}, "f:by-hand": {}}}}}]}}`), &o)
-	if got := claimOf(&o, "zfs"); err != nil || !slices.Equal(got.AddedAnnotations, []string{"by-hand"}) {
+	if got := claimFrom(&o, "zfs"); err != nil || !slices.Equal(got.AddedAnnotations, []string{"by-hand"}) {
 		t.Errorf("got %+v and %v", got, err)
 	}
 }

@@ -54,7 +54,7 @@ func (c Cluster) Claim(ctx context.Context, o volume.Owner) (Claim, error) {
 	if err != nil || pvc.DeletionTimestamp != nil {
 		return Claim{}, readError("claim "+o.String(), IgnoreStatus(err, http.StatusNotFound))
 	}
-	return claimOf(pvc, c.Driver), nil
+	return claimFrom(pvc, c.Driver), nil
 }
 
 // PV returns the zero value unless the driver has a PersistentVolume with that name.

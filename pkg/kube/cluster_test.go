@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -15,15 +14,13 @@ import (
 
 // clusterWith serves objects by their path and continue token, and gives other requests a status.
 func clusterWith(t *testing.T, status int, objects map[string]string) Cluster {
-	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	c := fakeClient(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		text, exists := objects[strings.TrimPrefix(r.URL.Path, "/api/v1/")+r.FormValue("continue")]
 		if !exists {
 			w.WriteHeader(status)
 		}
 		io.WriteString(w, text)
 	}))
-	t.Cleanup(s.Close)
-	c, _ := client(t, s)
 	return Cluster{c, "tarn"}
 }
 

@@ -33,7 +33,7 @@ func (c *cluster) set(code int, spec string) {
 	c.spec.Store(spec)
 }
 
-func watch(t *testing.T, ephemeral bool) (*cluster, *DriverWatcher, *logs.Hook) {
+func watchDriver(t *testing.T, ephemeral bool) (*cluster, *DriverWatcher, *logs.Hook) {
 	t.Helper()
 	log, hook := logs.NewNullLogger()
 	c := &cluster{}
@@ -68,7 +68,7 @@ func TestDifferencesAreSeenAndLogged(t *testing.T) {
 		{spec: `{` + both + `}`, ephemeral: true, want: []string{"podInfoOnMount"}},
 		{spec: `{"podInfoOnMount": true, ` + persistent + `}`, ephemeral: true, want: []string{"volumeLifecycleModes"}},
 	} {
-		server, w, log := watch(t, c.ephemeral)
+		server, w, log := watchDriver(t, c.ephemeral)
 		server.set(http.StatusOK, c.spec)
 		for range 2 {
 			w.check(t.Context())
@@ -89,7 +89,7 @@ func TestDifferencesAreSeenAndLogged(t *testing.T) {
 // A missing or unreadable object is not reported as a mismatch.
 func TestMissingObjectIsIgnored(t *testing.T) {
 	for _, code := range []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusInternalServerError} {
-		server, w, log := watch(t, true)
+		server, w, log := watchDriver(t, true)
 		server.set(code, `{"attachRequired": false}`)
 		w.check(t.Context())
 		if len(w.Fields()) != 0 || len(log.AllEntries()) != 0 {
@@ -100,7 +100,7 @@ func TestMissingObjectIsIgnored(t *testing.T) {
 
 // The last result survives an API outage and is cleared when the object is deleted.
 func TestTheObjectMayChange(t *testing.T) {
-	server, w, log := watch(t, false)
+	server, w, log := watchDriver(t, false)
 	for _, step := range []struct {
 		code   int
 		spec   string

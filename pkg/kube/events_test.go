@@ -225,7 +225,7 @@ func TestPoolIsReportedOnce(t *testing.T) {
 		w.after(eventDelay)
 	}
 	e := w.want(t, "PersistentVolumeClaim shop/data-7 NotExported x1", "Pod tarn/tarn-controller-0 PoolSuspended x1")["Pod tarn/tarn-controller-0 PoolSuspended x1"]
-	if !strings.Contains(e.Message, "1000 volumes") || e.InvolvedObject != pod {
+	if !strings.Contains(e.Message, "1000 volumes") || string(e.InvolvedObject.UID) != pod.UID {
 		t.Errorf("the event is %+v", e)
 	}
 	p.Condition = nil
@@ -418,29 +418,18 @@ func TestAPIErrorsBackOff(t *testing.T) {
 	w.wantAttempts(t, eventBurst, w.count("GET persistentvolumes")-eventBurst)
 }
 
-// silent is an API server that never responds.
-type silent struct{ asked chan struct{} }
-
-func (s silent) wait(ctx context.Context) error {
-	s.asked <- struct{}{}
-	<-ctx.Done()
-	return ctx.Err()
-}
-func (s silent) Get(ctx context.Context, _ string, _ any) error          { return s.wait(ctx) }
-func (s silent) Create(ctx context.Context, _ string, _, _ any) error    { return s.wait(ctx) }
-func (s silent) Patch(ctx context.Context, _ string, _ any, _ any) error { return s.wait(ctx) }
-
 // A hung API server does not block shutdown.
 func TestHungServerDoesNotBlockShutdown(t *testing.T) {
-	s := silent{asked: make(chan struct{}, 1)}
-	w := newWorld(t, func(c *RecorderConfig) { c.API = s })
+	asked := make(chan struct{}, 1)
+	silent := fakeClient(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { asked <- struct{}{}; <-t.Context().Done() }))
+	w := newWorld(t, func(c *RecorderConfig) { c.API = silent })
 	w.add("pvc-1", closed)
 	w.after(0)
 	w.now, w.reconciled.Ended = w.now.Add(eventDelay), w.now.Add(eventDelay)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan bool, 1)
 	go func() { ended <- w.runPass(ctx, w.now) }()
-	<-s.asked
+	<-asked
 	cancel()
 	select {
 	case on := <-ended:
@@ -463,7 +452,7 @@ func TestNamesAndMessages(t *testing.T) {
 		t.Errorf("the message is %q", m)
 	}
 	one := NewEvent(driver, Reference{Name: "n"}, "k", "R", "", time.Now()).Name
-	for _, other := range []Event{
+	for _, other := range []*corev1.Event{
 		NewEvent("another", Reference{Name: "n"}, "k", "R", "", time.Now()),
 		NewEvent(driver, Reference{Name: "n", UID: "u"}, "k", "R", "", time.Now()),
 		NewEvent(driver, Reference{Name: "n"}, "l", "R", "", time.Now()),

@@ -3,6 +3,7 @@ package kube
 import (
 	"fmt"
 	"maps"
+	"net/http"
 	"strings"
 	"testing"
 )
@@ -17,18 +18,20 @@ func TestOnlySettledObjectsExpectData(t *testing.T) {
 		return fmt.Sprintf(`{"metadata":{%s},"spec":{"driver":%q,"volumeSnapshotRef":{"namespace":"shop","name":%[3]q}},"status":{"snapshotHandle":"tank/v@%[3]s","readyToUse":%t}}`,
 			metadata, driver, name, isReady)
 	}
-	list := func(items ...string) string { return `{"items":[` + strings.Join(items, ",") + `]}` }
-	api, want := pages{}, map[string]string{"tank/bound": "shop/bound"}
+	list := func(kind string, items ...string) string {
+		return `{"kind":"` + kind + `List","items":[` + strings.Join(items, ",") + `]}`
+	}
+	api, want := map[string]string{}, map[string]string{"tank/bound": "shop/bound"}
 	check := func() {
 		t.Helper()
-		if got, err := ExpectedData(t.Context(), api, "tarn"); err != nil || !maps.Equal(got, want) {
+		if got, err := ExpectedData(t.Context(), clusterWith(t, http.StatusNotFound, api).API, "tarn"); err != nil || !maps.Equal(got, want) {
 			t.Errorf("got %v, %v, want %v", got, err, want)
 		}
 	}
-	api["/api/v1/persistentvolumes?limit=200"] = list(claim("bound", "tarn", "Bound", ""), claim("foreign", "other", "Bound", ""),
+	api[volumesPath] = list("PersistentVolume", claim("bound", "tarn", "Bound", ""), claim("foreign", "other", "Bound", ""),
 		claim("released", "tarn", "Released", ""), claim("available", "tarn", "Available", ""), claim("leaving", "tarn", "Bound", deleted))
 	check()
-	api[contentsPath+"?limit=200"] = list(snapshot("ready", "tarn", true, ""), snapshot("foreign", "other", true, ""), snapshot("new", "tarn", false, ""),
+	api[contentsPath] = list("VolumeSnapshotContent", snapshot("ready", "tarn", true, ""), snapshot("foreign", "other", true, ""), snapshot("new", "tarn", false, ""),
 		snapshot("leaving", "tarn", true, deleted), snapshot("marked", "tarn", true, `"annotations":{"`+beingDeleted+`":"yes"}`))
 	want["tank/v@ready"] = "shop/ready"
 	check()

@@ -13,7 +13,7 @@ func emptyCluster(t *testing.T) (*fakekube.Cluster, *Client) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return cluster, NewClient(account, "test")
+	return cluster, account
 }
 
 func TestAPlacementIsDeletedOnlyInItsLastVersion(t *testing.T) {

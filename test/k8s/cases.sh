@@ -155,6 +155,7 @@ a-deployment-uses-the-claim() {
 
 a-deployment-uses-the-claim-on-the-worker() {
   a-deployment-uses-the-claim
+  kubectl annotate pods --all tarn-csi.github.io/move-on-node-loss=false >&2
   kubectl uncordon storage-1 >&2
 }
 

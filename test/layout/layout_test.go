@@ -58,7 +58,7 @@ var layers = [][]string{
 	// Interfaces to the outside.
 	{"pkg/csi", "pkg/cli/keyexport", "pkg/kube/keyservice", "pkg/protect/ha/agent", "pkg/monitoring"},
 	{"pkg/protect/ha/fitness", "pkg/protect/ha/lastgood"},
-	{"pkg/protect/ha/verify", "pkg/protect/rebind", "pkg/protect/rebind/watch"},
+	{"pkg/protect/ha/verify", "pkg/protect/rebind", "pkg/protect/rebind/watch", "pkg/protect/nodeloss"},
 	{"pkg/protect/ha", "pkg/protect/ha/diskagent", "pkg/protect/ha/fencepeer", "pkg/protect/ha/handover", "pkg/protect/ha/stall"},
 	{"pkg/csi/v0", "pkg/config", "pkg/directory/subscriber", "pkg/directory/server", "pkg/kube", "pkg/monitoring/trace"},
 	{"pkg/csi/page", "pkg/directory/wire", "pkg/protect/ha/blockers", "pkg/protect/ha/drbd", "pkg/protect/ha/ocf", "pkg/protect/ha/pacemaker", "pkg/protect/ha/writecache", "proto/csi/v0"},

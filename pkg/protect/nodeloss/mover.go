@@ -65,8 +65,9 @@ type Mover struct {
 type loss struct {
 	// noticed comes from this machine's clock, because that of the taint can differ.
 	noticed time.Time
-	// known belongs to the node's pass, and waiting needs Mover.mu.
+	// known and failure belong to the node's pass, and waiting needs Mover.mu.
 	known   bindings
+	failure error
 	waiting []status.WaitingClaim
 }
 
@@ -153,6 +154,7 @@ func (m *Mover) pass(ctx context.Context, node *corev1.Node, l *loss) (time.Dura
 	if err != nil {
 		return waitingInterval, err
 	}
+	s.failure = l.failure
 	waiting := s.waiting()
 	m.mu.Lock()
 	l.waiting = waiting
@@ -167,5 +169,6 @@ func (m *Mover) pass(ctx context.Context, node *corev1.Node, l *loss) (time.Dura
 	case early > 0:
 		return min(early, waitingInterval), nil
 	}
-	return waitingInterval, m.act(term, s)
+	l.failure = m.act(term, s)
+	return waitingInterval, l.failure
 }

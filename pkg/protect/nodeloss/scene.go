@@ -26,6 +26,8 @@ type scene struct {
 	hasRefuge   bool
 	pods        []pod
 	attachments []attachment
+	// failure is the error of the steps of the last pass.
+	failure error
 	// answers has an entry for each volume of the pods and the attachments, by its ID.
 	answers map[string]answer
 }
@@ -159,8 +161,12 @@ func (s scene) waiting() (list []status.WaitingClaim) {
 			found[a.name] = cmp.Or(s.hindersAttachment(a), detachFailure(a))
 		}
 	}
+	otherwise := hindrance{"Tarn is about to move it", "wait two minutes"}
+	if s.failure != nil {
+		otherwise = hindrance{fmt.Sprintf("a step has failed (%v)", s.failure), "remove that cause, or " + s.taintRemedy()}
+	}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
-		h := cmp.Or(found[name], hindrance{"Tarn is about to move it", "wait two minutes"})
+		h := cmp.Or(found[name], otherwise)
 		list = append(list, status.WaitingClaim{Claim: name, Node: s.node, Why: h.why, Remedy: h.remedy})
 	}
 	return list

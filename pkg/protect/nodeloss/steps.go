@@ -1,10 +1,10 @@
 package nodeloss
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 
@@ -59,10 +59,7 @@ func (m *Mover) act(ctx context.Context, s scene) error {
 	for _, p := range releases {
 		step(func() error { return m.release(ctx, s, p) })
 	}
-	if len(evictions) > 0 {
-		m.queue.AddAfter(s.node, nextStep) // no watch reports the pods
-	}
-	return errors.Join(errs...)
+	return cmp.Or(errs...)
 }
 
 // evict begins the deletion of a pod. Its object stays, because only the node could confirm the end of its grace period.
@@ -88,6 +85,7 @@ func (m *Mover) evict(ctx context.Context, s scene, p pod) error {
 		return fmt.Errorf("cannot delete pod %s: %w", p.name(), err)
 	}
 	m.tell(ctx, p, ReasonEvicted, message)
+	m.queue.AddAfter(s.node, nextStep) // no watch reports the pods
 	return nil
 }
 
@@ -118,6 +116,7 @@ func (m *Mover) release(ctx context.Context, s scene, p pod) error {
 		return fmt.Errorf("cannot remove pod %s: %w", p.name(), err)
 	}
 	m.tell(ctx, p, ReasonReleased, "node "+s.node+" can no longer write to the volumes of this pod, so Tarn has removed the pod")
+	m.queue.AddAfter(s.node, nextStep)
 	return nil
 }
 

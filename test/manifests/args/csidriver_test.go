@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	storagev1 "k8s.io/api/storage/v1"
+
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/test/manifests/render"
@@ -18,7 +20,7 @@ func TestTheCSIDriverFitsTheConfiguration(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		specs := map[string]kube.DriverSpec{}
+		specs := map[string]storagev1.CSIDriverSpec{}
 		for _, o := range objects {
 			if o.Text("kind") != "CSIDriver" {
 				continue
@@ -27,7 +29,7 @@ func TestTheCSIDriverFitsTheConfiguration(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			var s kube.DriverSpec
+			var s storagev1.CSIDriverSpec
 			if err := json.Unmarshal(raw, &s); err != nil {
 				t.Fatal(err)
 			}
@@ -39,7 +41,7 @@ func TestTheCSIDriverFitsTheConfiguration(t *testing.T) {
 			if !ok {
 				t.Errorf("%q: %s has no CSIDriver", with, c.DriverName)
 			}
-			for _, f := range spec.Compare(c.Ephemeral.Pool != "") {
+			for _, f := range kube.CompareDriver(spec, c.Ephemeral.Pool != "") {
 				if !f.IsCompatible() {
 					t.Errorf("%q: %s of %s in mode %s is %s, and must be %s", with, f.Name, c.DriverName, c.Mode, f.Has, f.Needs)
 				}

@@ -20,6 +20,7 @@ func made(t *testing.T, about kube.Reference) render.Object {
 	if err := json.Unmarshal(raw, &o); err != nil {
 		t.Fatal(err)
 	}
+	o["apiVersion"], o["kind"] = "v1", "Event" // client-go adds these
 	return o
 }
 

@@ -2,9 +2,9 @@ package view_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +17,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/fleet/router/view"
 	"github.com/tarn-csi/tarn/pkg/kube"
 	"github.com/tarn-csi/tarn/pkg/volume"
+	"github.com/tarn-csi/tarn/test/fake/fakekube"
 	"github.com/tarn-csi/tarn/test/poll"
 )
 
@@ -128,19 +129,19 @@ func TestPagesOfVolumesSpanHosts(t *testing.T) {
 }
 
 // boundVolume is an API server in which tank/pvc-000 is bound to the claim shop/data.
-type boundVolume struct{}
-
-func (boundVolume) Get(_ context.Context, _ string, into any) error {
-	return json.Unmarshal([]byte(`{"status": {"phase": "Bound"}, "spec": {"claimRef": {"namespace": "shop", "name": "data"},
-		"csi": {"driver": "`+config.DefaultDriverName+`", "volumeHandle": "tank/pvc-000"}}}`), into)
+func boundVolume(w http.ResponseWriter, _ *http.Request) {
+	fmt.Fprintf(w, `{"status": {"phase": "Bound"}, "spec": {"claimRef": {"namespace": "shop", "name": "data"},
+		"csi": {"driver": %q, "volumeHandle": "tank/pvc-000"}}}`, config.DefaultDriverName)
 }
 
 func TestTheLeadingRouterUpdatesTheClaims(t *testing.T) {
 	s := newSite(t)
 	h := s.add("a", directory.Online, pool("tank", 2))
 	first, second := s.startRouter(), s.startRouter()
+	api, err := kube.OpenAccount(fakekube.Serve(t, http.HandlerFunc(boundVolume)))
+	must(t, err)
 	for updates, p := range []*view.Poller{second, first} {
-		must(t, p.UpdateClaims(t.Context(), boundVolume{}))
+		must(t, p.UpdateClaims(t.Context(), api))
 		h.mu.Lock()
 		wantCount(t, h.recorded, updates, "uuid-", "uuid-tank/pvc-000 shop data")
 		h.mu.Unlock()

@@ -1,0 +1,165 @@
+package nodeloss
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	clienttesting "k8s.io/client-go/testing"
+)
+
+// lose returns a Mover that has deleted the pod and its attachment.
+func (s *site) lose() *Mover {
+	m := s.start(delay)
+	s.setNode(node(worker, false))
+	s.after(delay - time.Second)
+	s.wantWaiting(m, "about to move")
+	s.after(2*time.Second, "mark", "evict", "detach")
+	return m
+}
+
+func TestAPodOutlastsItsVolumesAccess(t *testing.T) {
+	simulate(t, func(s *site) {
+		m := s.lose()
+		s.after(time.Hour)
+		s.revoke()
+		s.after(time.Second, "release")
+		s.after(waitingInterval)
+		s.wantWaiting(m, "")
+	})
+}
+
+func TestARemovedFinalizerReleasesNoPod(t *testing.T) {
+	simulate(t, func(s *site) {
+		m := s.lose()
+		s.must(s.api.Tracker().Delete(attachmentsResource, "", newAttachment().Name))
+		s.after(time.Hour)
+		s.wantWaiting(m, "tarn unpublish tank/pv worker")
+	})
+}
+
+func TestAnAttachmentThatTheCacheLacksReleasesNoPod(t *testing.T) {
+	simulate(t, func(s *site) {
+		s.api.PrependReactor("get", "volumeattachments", func(clienttesting.Action) (bool, runtime.Object, error) { return true, newAttachment(), nil })
+		s.lose()
+		s.revoke()
+		s.after(time.Hour)
+	})
+}
+
+func TestNothingMovesWhileAConditionFails(t *testing.T) {
+	cordoned := node("spare", true)
+	cordoned.Spec.Unschedulable = true
+	for want, change := range map[string]func(*site){
+		"does not answer":       func(s *site) { s.hostErr = errors.New("timeout") },
+		"on the storage host":   func(s *site) { s.access.IsLocal = true },
+		"upgrade all hosts":     func(s *site) { s.access.ShutsOut = false },
+		"repair or uncordon":    func(s *site) { s.setNode(cordoned) },
+		"no other node is read": func(s *site) { s.setNode(&corev1.Node{Name: "spare"}) },
+	} {
+		simulate(t, func(s *site) {
+			change(s)
+			m := s.start(delay)
+			s.setNode(node(worker, false))
+			s.after(time.Hour)
+			s.wantWaiting(m, want)
+		})
+	}
+}
+
+func TestAPodThatStaysKeepsASharedVolume(t *testing.T) {
+	simulate(t, func(s *site) {
+		s.add(newPod("shipper", "DaemonSet"))
+		m := s.start(delay)
+		s.setNode(node(worker, false))
+		s.after(time.Hour, "mark", "evict")
+		s.wantWaiting(m, "pod shop/shipper belongs to that node")
+		if events, err := s.api.CoreV1().Events("shop").List(s.Context(), metav1.ListOptions{}); err != nil || len(events.Items) != 3 {
+			s.Errorf("want two events on web, and one on shipper: %v, %v", events, err)
+		}
+	})
+}
+
+func TestAVolumeWithoutAPodLeavesTheNode(t *testing.T) {
+	simulate(t, func(s *site) {
+		s.must(s.api.Tracker().Delete(podsResource, "shop", "web"))
+		s.start(delay)
+		s.setNode(node(worker, false))
+		s.after(time.Minute, "detach")
+	})
+}
+
+func TestAFailedDeletionKeepsTheVolume(t *testing.T) {
+	simulate(t, func(s *site) {
+		s.failing = "delete pods"
+		m := s.start(delay)
+		s.setNode(node(worker, false))
+		s.after(delay+waitingInterval+time.Second, "mark", "mark")
+		s.wantWaiting(m, "a step has failed (cannot delete pod shop/web")
+		s.change(func() { s.failing = "" })
+		s.after(waitingInterval+time.Second, "mark", "evict", "detach")
+	})
+}
+
+func TestEachLossWaitsAgain(t *testing.T) {
+	simulate(t, func(s *site) {
+		m := s.start(delay)
+		reporting := node(worker, false) // its taint is still there
+		reporting.Status.Conditions[0].Status = corev1.ConditionTrue
+		for range 3 {
+			s.setNode(node(worker, false))
+			s.after(delay - time.Second)
+			s.setNode(reporting)
+			s.after(2 * time.Second)
+			s.wantWaiting(m, "")
+		}
+	})
+}
+
+func TestAnOutdatedCacheMovesNothing(t *testing.T) {
+	simulate(t, func(s *site) {
+		s.api.PrependReactor("get", "nodes", func(clienttesting.Action) (bool, runtime.Object, error) { return true, node(worker, true), nil })
+		s.start(delay)
+		s.setNode(node(worker, false))
+		s.after(time.Hour)
+	})
+}
+
+func TestANodeGetsItsTimeAfterAnOutageOfTheAPIServer(t *testing.T) {
+	simulate(t, func(s *site) {
+		s.start(delay)
+		s.setNode(node(worker, false))
+		s.after(10 * time.Second)
+		s.change(func() { s.failing = "all" })
+		s.after(10 * time.Minute)
+		s.change(func() { s.failing = "" })
+		s.after(delay - time.Second)
+		s.after(20*time.Second, "mark", "evict", "detach")
+	})
+}
+
+func TestAnUnfitMoverOnlyReports(t *testing.T) {
+	simulate(t, func(s *site) {
+		m := s.start(delay)
+		s.change(func() { s.unfit = errors.New("it is locked out") })
+		s.setNode(node(worker, false))
+		s.after(time.Hour)
+		s.wantWaiting(m, "about to move")
+		if lease, err := s.api.CoordinationV1().Leases("tarn").Get(s.Context(), LeaseName(driver), metav1.GetOptions{}); err != nil || *lease.Spec.HolderIdentity != "" {
+			s.Errorf("the Lease is not free: %v, %v", lease, err)
+		}
+	})
+}
+
+func TestWithoutADelayTheClaimsAreOnlyReported(t *testing.T) {
+	simulate(t, func(s *site) {
+		s.failing = "list pods"
+		m := s.start(0)
+		s.setNode(node(worker, false))
+		s.after(time.Hour)
+		s.wantWaiting(m, "automatic moves are off: once that machine is off, run `kubectl taint node worker ")
+	})
+}
