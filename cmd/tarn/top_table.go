@@ -26,6 +26,9 @@ const (
 // printTop writes the first rows volumes and the total of all. It shortens the volume IDs and then the
 // claims to fit width.
 func printTop(w io.Writer, u report.Usage, width, rows int) error {
+	if len(u.Volumes) == 0 && u.Err != nil {
+		return nil
+	}
 	if len(u.Volumes) == 0 {
 		_, err := fmt.Fprintln(w, "No volumes found. Filesystems that are not mounted are not shown.")
 		return err

@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"errors"
+	"os/exec"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -107,6 +109,10 @@ func (s *Service) format(ctx context.Context, stage *stageOp, device string, pro
 		return err
 	}
 	if err := s.filesystems.Format(ctx, device, stage.FSType, probed, overwrite); err != nil {
+		if errors.Is(err, exec.ErrNotFound) && !overwrite {
+			// The disk is still blank. Its mark would count as unknown data after an expansion.
+			return errors.Join(err, s.filesystems.Unmark(ctx, device, stage.Target.Serial))
+		}
 		return err
 	}
 	stage.formatted = true

@@ -315,12 +315,27 @@ func TestRawDataIsNotMistakenForAnInterruptedFormat(t *testing.T) {
 func TestAFormatThatDidNothingIsForgotten(t *testing.T) {
 	e := newEnv(t)
 	v := e.disk("pvc-1", ext4())
-	e.FaultMode, e.Trigger, e.TriggerCount = fakenode.FailBefore, "mkfs", 1 // the tool is missing
+	e.FaultMode, e.Trigger, e.TriggerCount = fakenode.FailBefore, "mkfs", 1
 	if err := e.stage(v.stageRequest()); !errors.Is(err, fakenode.ErrInjected) {
 		t.Fatal(err)
 	}
 	e.Trigger = ""
 	e.wantClean()
+}
+
+func TestAMissingMkfsLeavesNoNewMark(t *testing.T) {
+	for _, content := range []string{"", fakenode.UnknownData} {
+		e := newEnv(t)
+		v := e.disk("pvc-1", xfs())
+		if e.LacksMkfs, v.lun.Content = true, content; content != "" {
+			v.lun.Mark = v.lun.Serial // another node's mkfs was interrupted
+		}
+		want := v.lun.Mark
+		wantKind(t, e.stage(v.stageRequest()), fault.Unavailable, "not found")
+		if v.lun.Mark != want {
+			t.Errorf("a disk with %q has the mark %q, want %q", content, v.lun.Mark, want)
+		}
+	}
 }
 
 func TestAFormatThatIsDoneIsForgottenWhenTheMountFails(t *testing.T) {

@@ -25,14 +25,16 @@ func TestThePackageRefusesAMachineWithoutTheList(t *testing.T) {
 		"a switched first host":   {files: files{own: standby + "hosts: [{pools: [{standbyEvery: 5m}]}]\r\nsharedCertificates: No\r\n", hostKey: ""}},
 		"a switched other host":   {files: files{own: standby, shared: "standbyEvery: 5m0s\nsharedCertificates: \"false\"", hostKey: ""}},
 
-		"sidecars":             {files{"etc/tarn/cluster-token": ""}, "runs the CSI sidecars"},
-		"a host":               {files{hostKey: ""}, "shared certificate in /var/lib/tarn/certs/host"},
-		"a node":               {files{"var/lib/tarn/certs/node/tls.key": ""}, "Switch to the list of hosts"},
-		"an unfinished switch": {files{own: "# sharedCertificates: false", shared: `sharedCertificates: "true"`, hostKey: ""}, "shared certificate"},
-		"an own CA":            {files{own: `directory: {certDir: "/etc/ssl/tarn"}`, "etc/ssl/tarn/tls.key": ""}, "shared certificate in /etc/ssl/tarn"},
-		"a variable":           {files{variables: "TARN_DIRECTORY_CERT_DIR=/srv/c", "srv/c/tls.key": ""}, "shared certificate in /srv/c"},
-		"a flag":               {files{variables: "TARN_ARGS=--directory-server 192.0.2.10"}, "remove the flag"},
-		"a standby of its own": {files{own: standby, shared: `sharedCertificates: "false"`}, "set standbyEvery"},
+		"sidecars":               {files{"etc/tarn/cluster-token": ""}, "runs the CSI sidecars"},
+		"a host":                 {files{hostKey: ""}, "shared certificate in /var/lib/tarn/certs/host"},
+		"a node":                 {files{"var/lib/tarn/certs/node/tls.key": ""}, "Switch to the list of hosts"},
+		"an unfinished switch":   {files{own: "# sharedCertificates: false", shared: `sharedCertificates: "true"`, hostKey: ""}, "shared certificate"},
+		"another stateDir":       {files{own: "stateDir: /srv/t", "srv/t/certs/host/tls.key": ""}, "shared certificate in /srv/t/certs/host"},
+		"an own CA":              {files{own: `directory: {certDir: "/etc/ssl/tarn"}`, "etc/ssl/tarn/tls.key": ""}, "shared certificate in /etc/ssl/tarn"},
+		"a variable":             {files{variables: "TARN_DIRECTORY_CERT_DIR=/srv/c", "srv/c/tls.key": ""}, "shared certificate in /srv/c"},
+		"a flag":                 {files{variables: "TARN_ARGS=--directory-server 192.0.2.10"}, "has a flag or a variable"},
+		"a server in a variable": {files{variables: "TARN_DIRECTORY_SERVER=192.0.2.10"}, "has a flag or a variable"},
+		"a standby of its own":   {files{own: standby, shared: `sharedCertificates: "false"`}, "set standbyEvery"},
 	} {
 		root := t.TempDir()
 		for path, text := range c.files {

@@ -116,6 +116,9 @@ func parentCloser(nfs export.Exporter) func(context.Context, string) error {
 	return func(ctx context.Context, dir string) (err error) {
 		admitsAnonymous := false
 		if server, hasServer := nfs.(*nfsd.Exporter); hasServer {
+			if err := server.CheckAnonymousGroup(dir); err != nil {
+				return err
+			}
 			admitsAnonymous, err = server.SquashesRootAt(ctx, dir)
 		}
 		return errors.Join(err, zfs.CloseDirectory(dir, admitsAnonymous))

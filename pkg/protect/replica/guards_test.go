@@ -66,6 +66,21 @@ func TestMigrationsSendOnlyTheChanges(t *testing.T) {
 	}
 }
 
+func TestTheCopyNeedsIsolationOnlyIfTheOriginalDoes(t *testing.T) {
+	a, b := newFakeHosts(t)
+	a.create("share")
+	for _, want := range []bool{false, true} {
+		if want {
+			a.must(a.SetAll(t.Context(), a.parent, []zfs.Setting{record.IsolationSetting}))
+		}
+		a.sync()
+		parent, err := b.Get(t.Context(), b.parent)
+		if got := record.NeedsIsolation(parent); got != want || err != nil {
+			t.Errorf("the copy needs isolation: %t, %v; want %t", got, err, want)
+		}
+	}
+}
+
 func TestMigrationIsCalledOff(t *testing.T) {
 	for reason, prepare := range map[string]func(a, b *host, cancel func()){
 		"context canceled":         func(a, _ *host, cancel func()) { a.whileDrained = cancel },

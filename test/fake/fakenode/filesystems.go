@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 
@@ -100,6 +101,9 @@ func (n *Node) Format(ctx context.Context, device, fsType string, probed mount.C
 	d, err := n.readableDisk(device)
 	if err != nil {
 		return err
+	}
+	if n.LacksMkfs {
+		return fault.New(fault.Unavailable, "cannot format %s: %w", device, exec.ErrNotFound)
 	}
 	begun := false
 	err = n.Effect("mkfs", func() error {

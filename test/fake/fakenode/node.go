@@ -47,6 +47,7 @@ type Node struct {
 	Overlays     map[string]*Device // by overlay ID
 	NodeRecords  map[string]string  // open-iscsi's node records: the initiator, by IQN
 	NextMinor    int
+	LacksMkfs    bool
 	// Effects lists the side effects that the driver has attempted, in order.
 	Effects []string
 	Faults

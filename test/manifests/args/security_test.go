@@ -3,6 +3,7 @@ package args
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/tarn-csi/tarn/test/manifests/render"
@@ -36,8 +37,10 @@ func TestOnlyTheComponentLetsNodesPullTheImage(t *testing.T) {
 	for _, overlay := range render.Overlays {
 		for want, components := range map[string][]string{"Never": nil, "IfNotPresent": {"registry"}} {
 			for _, p := range pods(t, overlay, components...) {
-				if got := named(t, items(p.spec, "containers"), "tarn")["imagePullPolicy"]; got != want {
-					t.Errorf("%s with %v: the %s has the pull policy %v, want %s", overlay, components, p.kind, got, want)
+				for _, c := range slices.Concat(items(p.spec, "initContainers"), items(p.spec, "containers")) {
+					if c := render.Object(c); strings.Contains(c.Text("image"), "/tarn:") && c.Text("imagePullPolicy") != want {
+						t.Errorf("%s with %v: %s of the %s has the pull policy %q, want %s", overlay, components, c.Text("name"), p.kind, c.Text("imagePullPolicy"), want)
+					}
 				}
 			}
 		}

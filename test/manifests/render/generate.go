@@ -95,6 +95,7 @@ func plainObjects(example, instance, extra, kubernetes string) ([]Object, error)
 
 // addDifferences adds the files of a variant: its further objects, and patches for the others. A component also works
 // with split, where the names differ, so it has a patch for each kind, and binds the accounts of all overlays.
+// A variant's kustomization.yaml deletes objects itself, because kubectl before 1.34 fails on a file with two deletions.
 func addDifferences(files map[string][]Object, dir string, before, after []Object) error {
 	isComponent := strings.HasPrefix(dir, "components/")
 	add := func(file string, o Object) { files[path.Join(dir, file)] = append(files[path.Join(dir, file)], o) }
@@ -121,11 +122,6 @@ func addDifferences(files map[string][]Object, dir string, before, after []Objec
 				return err
 			}
 			addPatch(o, patch)
-		}
-	}
-	for _, o := range before {
-		if find(after, o) == nil {
-			addPatch(o, Object{"$patch": "delete"})
 		}
 	}
 	return nil

@@ -28,6 +28,12 @@
 {{- define "tarn.warnOfOutsideHost" -}}
 {{- $used := concat (include "tarn.router.inherited" . | splitList " ") (list "nodeNetworks" "replication") }}
 {{- $keys := list "kms" "controller.extraEnv" "controllerConfig.replication.bandwidthBytes" }}
-{{- range keys .controllerConfig | sortAlpha }}{{ if not (has . $used) }}{{ $keys = append $keys (print "controllerConfig." .) }}{{ end }}{{ end }}
-{{- include "tarn.warnIfSet" (list . $keys "set it in /etc/tarn on each storage host, because none is in the cluster") }}
+{{- $reason := "set it in /etc/tarn on each storage host, because none is in the cluster" }}
+{{- include "tarn.warnIfSet" (list . $keys $reason) }}
+{{- range $key, $value := .controllerConfig }}
+  {{- /* false and 0 turn a default off. */}}
+  {{- if and (not (has $key $used)) (or $value (has (toString $value) (list "false" "0"))) }}
+    {{- include "tarn.warn" (list $ (printf "controllerConfig.%s is ignored: %s" $key $reason)) }}
+  {{- end }}
+{{- end }}
 {{- end }}

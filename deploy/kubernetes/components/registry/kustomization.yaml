@@ -16,3 +16,9 @@ patches:
     kind: StatefulSet
     metadata: {name: any}
     spec: {template: {spec: {initContainers: [{name: sidecar-token, imagePullPolicy: IfNotPresent}]}}}
+- target: {kind: StatefulSet, annotationSelector: tarn-overlay=encrypted}
+  patch: |-
+    apiVersion: apps/v1
+    kind: StatefulSet
+    metadata: {name: any}
+    spec: {template: {spec: {containers: [{name: kms, imagePullPolicy: IfNotPresent}]}}}

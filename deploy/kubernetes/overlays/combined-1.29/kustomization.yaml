@@ -4,3 +4,9 @@ kind: Kustomization
 resources: [../combined]
 patches:
 - path: patches.yaml
+- target: {kind: VolumeAttributesClass}
+  patch: |-
+    apiVersion: storage.k8s.io/v1
+    kind: VolumeAttributesClass
+    metadata: {name: any}
+    $patch: delete

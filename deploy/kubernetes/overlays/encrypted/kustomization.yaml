@@ -7,3 +7,8 @@ resources:
 - objects.yaml
 patches:
 - path: patches.yaml
+# The component registry finds the container kms by this annotation.
+- patch: |-
+    apiVersion: apps/v1
+    kind: StatefulSet
+    metadata: {name: tarn-controller, namespace: tarn, annotations: {tarn-overlay: encrypted}}

@@ -28,6 +28,28 @@ func (e *Exporter) SquashesRootAt(ctx context.Context, dir string) (bool, error)
 	return squashes, err
 }
 
+// CheckAnonymousGroup returns an error if an export of the user makes clients pass a directory with another group than 65534.
+func (e *Exporter) CheckAnonymousGroup(dir string) error {
+	table, tableErr := e.table()
+	served, err := e.settings.recent().ExportPath(dir)
+	if err := errors.Join(tableErr, err); err != nil {
+		return err
+	}
+	return table.checkAnonymousGroup(served)
+}
+
+func (t etab) checkAnonymousGroup(dir string) error {
+	for exported, hosts := range t {
+		for host, o := range hosts {
+			squashesRoot := o.allSquash || !o.noRootSquash
+			if squashesRoot && o.anonGID != defaultAnon && (exported == dir || EtabEntry{exported, host, o}.ExposesChild(dir)) {
+				return fmt.Errorf("the export of %s has anongid=%s, so the nodes could not pass a closed %s: remove that option, or set closeParents to false", exported, o.anonGID, dir)
+			}
+		}
+	}
+	return nil
+}
+
 // hasOldMountd reports whether mountd squashes root in the directories that nobody exports. It has stopped that in
 // nfs-utils 2.5.3 (pseudo_root in v4root.c). nfsv4.exportd, which can replace it, is newer than that.
 func (e *Exporter) hasOldMountd(ctx context.Context) (bool, error) {

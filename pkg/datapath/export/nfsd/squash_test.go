@@ -36,3 +36,18 @@ func TestOnlyAnOldOrUnknownMountdSquashesRootAboveTheExports(t *testing.T) {
 		}
 	}
 }
+
+func TestAParentStaysOpenBelowAnExportWithAnotherAnonymousGroup(t *testing.T) {
+	for line, wantsError := range map[string]bool{
+		"/tank/csi\t*(root_squash,anongid=65534)":                false,
+		"/tank/csi\t*(root_squash,anongid=100)":                  true,
+		"/tank/csi\t*(no_root_squash,anongid=100)":               false,
+		"/tank\t*(no_root_squash,all_squash,anongid=100)":        false,
+		"/tank\t*(crossmnt,no_root_squash,all_squash,anongid=1)": true,
+		"/tank/csi/pvc-1\t*(all_squash,anongid=100)":             false,
+	} {
+		if err := parseEtab(line).checkAnonymousGroup("/tank/csi"); (err != nil) != wantsError {
+			t.Errorf("%q gives %v", line, err)
+		}
+	}
+}

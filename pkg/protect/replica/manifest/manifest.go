@@ -23,6 +23,8 @@ type Manifest struct {
 	// Parent holds the properties that the volumes inherit.
 	Parent  map[string]string `json:"parent"`
 	Volumes []Volume          `json:"volumes"`
+	// NeedsIsolation is the result of record.NeedsIsolation. It is not in Parent, where version 0.6.0 would refuse it.
+	NeedsIsolation bool `json:"needsIsolation,omitempty"`
 	// Notes holds the properties for record.IncomingDir: the lists of destroyed volumes, and the user properties of the
 	// parent.
 	Notes map[string]string `json:"notes,omitzero"`

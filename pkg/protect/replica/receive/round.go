@@ -82,7 +82,7 @@ func (c Copy) Prepare(ctx context.Context, parent zfs.Dataset, m manifest.Manife
 	if err != nil {
 		return nil, err
 	}
-	r.fail(manifest.Volume{Name: c.Parent}, errors.Join(c.setNotes(ctx, l.Incoming(), m.Notes), c.setParent(ctx, parent, m.Parent)))
+	r.fail(manifest.Volume{Name: c.Parent}, errors.Join(c.setNotes(ctx, l.Incoming(), m.Notes), c.setParent(ctx, parent, m)))
 	return r, r.plan(ctx, l)
 }
 

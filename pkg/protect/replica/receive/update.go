@@ -127,10 +127,13 @@ func withoutPublications(d zfs.Dataset) map[string]string {
 	return properties
 }
 
-// setParent sets the inherited properties that differ.
-func (c Copy) setParent(ctx context.Context, parent zfs.Dataset, wanted map[string]string) error {
+// setParent sets the inherited properties that differ, and passes on the sender's demand for isolation.
+func (c Copy) setParent(ctx context.Context, parent zfs.Dataset, m manifest.Manifest) error {
 	var list []zfs.Setting
-	for name, value := range wanted {
+	if m.NeedsIsolation && !record.NeedsIsolation(parent) {
+		list = append(list, record.IsolationSetting)
+	}
+	for name, value := range m.Parent {
 		s := zfs.Setting{Name: name, Value: value}
 		if have, _ := parent.Value(name); have != value {
 			list = append(list, s)

@@ -91,7 +91,7 @@ type round struct {
 func (s Sender) Round(ctx context.Context, to Receiver, parent zfs.Dataset, prefix string, progress *Progress) (Result, error) {
 	r := &round{Sender: s, to: to, progress: progress, manifest: manifest.Manifest{
 		Round: manifest.NewRound(prefix), Resend: s.Resend,
-		Parent: manifest.ParentPropertiesOf(parent), Volumes: []manifest.Volume{},
+		Parent: manifest.ParentPropertiesOf(parent), NeedsIsolation: record.NeedsIsolation(parent), Volumes: []manifest.Volume{},
 	}}
 	if err := r.snapshotAll(ctx, parent); err != nil {
 		return Result{}, err
