@@ -25,11 +25,11 @@ func clusterWith(t *testing.T, status int, objects map[string]string) Cluster {
 }
 
 func TestClusterReadsClaims(t *testing.T) {
-	const claims, owned = "namespaces/shop/persistentvolumeclaims/", `{"metadata": {"uid": "1", "ownerReferences": [{"kind": "Pod", "name": "db-0"}]}}`
+	const claims, owned = "namespaces/shop/persistentvolumeclaims/", `{"metadata": {"name": %q, "uid": "1", "ownerReferences": [{"kind": "Pod", "name": "db-0"}]}}`
 	c := clusterWith(t, http.StatusNotFound, map[string]string{
 		claims + "data":      `{"metadata": {"uid": "1", "annotations": {"a": "b"}}}`,
 		claims + "deleted":   `{"metadata": {"uid": "1", "deletionTimestamp": "2026-01-01T00:00:00Z"}}`,
-		claims + "db-0-data": owned, claims + "data-db-0": owned,
+		claims + "db-0-data": fmt.Sprintf(owned, "db-0-data"), claims + "data-db-0": fmt.Sprintf(owned, "data-db-0"),
 	})
 	const none = " map[] false"
 	for name, want := range map[string]string{"data": "1 map[a:b] false", "db-0-data": "1 map[] true", "data-db-0": "1 map[] false", "deleted": none, "missing": none, "data?": none} {

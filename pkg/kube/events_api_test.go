@@ -2,6 +2,7 @@ package kube
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -89,7 +90,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if s.refuse != nil {
 		if code, status := s.refuse(r); code != 0 {
 			w.WriteHeader(code)
-			_, _ = fmt.Fprint(w, status)
+			_, _ = fmt.Fprintf(w, `{"kind":"Status","apiVersion":"v1","status":"Failure","code":%d,%s`, code, strings.TrimPrefix(cmp.Or(status, `{"message":""}`), "{"))
 			return
 		}
 	}

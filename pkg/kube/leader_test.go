@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/tarn-csi/tarn/test/fake/fakekube"
 )
 
@@ -21,7 +23,7 @@ func TestARouterReportsUnlessAnotherProvisionerLeads(t *testing.T) {
 		{"io-github-tarn-csi", "", 0, true},
 		{"io-github-tarn-csi", "worker-1-example", 0, true},
 	} {
-		cluster.Put(fakekube.Leases, step.lease, map[string]any{"holderIdentity": step.leader, "renewTime": time.Now().Add(-step.age)})
+		cluster.Put(fakekube.Leases, step.lease, map[string]any{"holderIdentity": step.leader, "renewTime": metav1.NewMicroTime(time.Now().Add(-step.age))})
 		if err := leader.read(t.Context(), api, "worker-1.example"); err != nil || leader.IsHere() != step.want {
 			t.Errorf("%+v: got %v, %v", step, leader.IsHere(), err)
 		}

@@ -110,7 +110,7 @@ var specs = []string{"pkg/linux/zfs.Spec", "pkg/linux/zfs.SnapshotSpec", "pkg/li
 func (p *program) takesSpace(name *ast.Ident, parent ast.Node) bool {
 	function, isFunction := p.info.Uses[name].(*types.Func)
 	call, isCall := parent.(*ast.CallExpr)
-	isUnknownCall := p.info.Uses[name] == nil && isCall && len(call.Args) > 1
+	isUnknownCall := p.info.Uses[name] == nil && isCall && len(call.Args) > 1 && types.ExprString(call.Args[len(call.Args)-1]) != "metav1.CreateOptions{}"
 	switch name.Name {
 	case "SnapshotEach", "CloneReadOnly", "ReserveAgain", "SizeSettings":
 		return true

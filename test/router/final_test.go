@@ -126,6 +126,9 @@ func TestAFailureOfTheAPIServerTiesNoClaimToAFullPool(t *testing.T) {
 			var hasFailed atomic.Bool
 			s.Config.Kubeconfig = fakekube.Kubeconfig(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.Method == c.method && strings.HasPrefix(r.URL.Path, c.path) && !hasFailed.Swap(true) {
+					if c.status == http.StatusTooManyRequests {
+						w.Header().Set("Retry-After", "1")
+					}
 					w.WriteHeader(c.status)
 					w = httptest.NewRecorder()
 				}

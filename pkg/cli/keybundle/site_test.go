@@ -87,7 +87,7 @@ func (s *site) inCluster() *site {
 func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var secret struct {
 		Metadata struct{ Name string }
-		Data     entries
+		Data     entries `json:"data"`
 	}
 	if r.Method == http.MethodPost && json.NewDecoder(r.Body).Decode(&secret) == nil {
 		if _, exists := s.secrets.LoadOrStore(secret.Metadata.Name, secret.Data); exists {

@@ -20,7 +20,7 @@ import (
 )
 
 // Newest is a Kubernetes version that supports every field in the chart.
-const Newest = "v1.37.3"
+const Newest = "v1.38.0"
 
 const snapshotAPI = "snapshot.storage.k8s.io/v1"
 

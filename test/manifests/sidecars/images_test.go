@@ -79,7 +79,7 @@ func TestImagesAreKnown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	objects, err := render.Template("tarn", values, "v1.37.3")
+	objects, err := render.Template("tarn", values, "v1.38.0")
 	look("the chart", objects, err)
 	for image := range others {
 		if !used[image] {

@@ -162,7 +162,7 @@ func TestKubernetesTakesTheChart(t *testing.T) {
 			}
 			values["csiDriver"] = map[string]any{"storageCapacity": true, "preventPodSchedulingIfMissing": true, "nodeAllocatableUpdatePeriodSeconds": 60}
 			values["ephemeral"] = map[string]any{"pool": "tank"}
-			return render.Template(name, values, "v1.37.3")
+			return render.Template(name, values, "v1.38.0")
 		})
 	}
 }

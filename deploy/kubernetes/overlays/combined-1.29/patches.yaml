@@ -35,15 +35,3 @@ rules:
   - pods
   verbs:
   - get
----
-$patch: delete
-apiVersion: storage.k8s.io/v1
-kind: VolumeAttributesClass
-metadata:
-  name: tarn-lz4
----
-$patch: delete
-apiVersion: storage.k8s.io/v1
-kind: VolumeAttributesClass
-metadata:
-  name: tarn-zstd

@@ -201,6 +201,8 @@ spec:
           value: tarn-sidecars
         - name: SIDECAR_TOKEN_DIR
           value: /sidecar-token
+        - name: MOVE_PODS_AFTER
+          value: 30s
         image: ghcr.io/tarn-csi/tarn:dev
         imagePullPolicy: Never
         name: tarn
@@ -575,6 +577,84 @@ spec:
       app.kubernetes.io/name: tarn
   policyTypes:
   - Ingress
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  labels:
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: tarn
+  name: tarn-node-loss
+rules:
+- apiGroups:
+  - ""
+  resources:
+  - pods
+  verbs:
+  - list
+  - delete
+- apiGroups:
+  - ""
+  resources:
+  - pods/status
+  verbs:
+  - patch
+- apiGroups:
+  - storage.k8s.io
+  resources:
+  - volumeattachments
+  verbs:
+  - delete
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: tarn
+  name: tarn-node-loss
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: tarn-node-loss
+subjects:
+- kind: ServiceAccount
+  name: tarn-controller
+  namespace: tarn
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: tarn
+  name: tarn-node-loss
+  namespace: tarn
+rules:
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  verbs:
+  - get
+  - update
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: tarn
+  name: tarn-node-loss
+  namespace: tarn
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tarn-node-loss
+subjects:
+- kind: ServiceAccount
+  name: tarn-controller
+  namespace: tarn
 ---
 apiVersion: apps/v1
 kind: DaemonSet

@@ -179,6 +179,8 @@ spec:
           value: tarn-sidecars-iscsi
         - name: SIDECAR_TOKEN_DIR
           value: /sidecar-token
+        - name: MOVE_PODS_AFTER
+          value: 30s
         image: ghcr.io/tarn-csi/tarn:dev
         imagePullPolicy: Never
         name: tarn
@@ -564,6 +566,88 @@ spec:
       app.kubernetes.io/name: tarn
   policyTypes:
   - Ingress
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  labels:
+    app.kubernetes.io/instance: tarn-iscsi
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: tarn
+  name: tarn-node-loss-iscsi
+rules:
+- apiGroups:
+  - ""
+  resources:
+  - pods
+  verbs:
+  - list
+  - delete
+- apiGroups:
+  - ""
+  resources:
+  - pods/status
+  verbs:
+  - patch
+- apiGroups:
+  - storage.k8s.io
+  resources:
+  - volumeattachments
+  verbs:
+  - delete
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/instance: tarn-iscsi
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: tarn
+  name: tarn-node-loss-iscsi
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: tarn-node-loss-iscsi
+subjects:
+- kind: ServiceAccount
+  name: tarn-controller-iscsi
+  namespace: tarn
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/instance: tarn-iscsi
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: tarn
+  name: tarn-node-loss-iscsi
+  namespace: tarn
+rules:
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  verbs:
+  - get
+  - update
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/instance: tarn-iscsi
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: tarn
+  name: tarn-node-loss-iscsi
+  namespace: tarn
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tarn-node-loss-iscsi
+subjects:
+- kind: ServiceAccount
+  name: tarn-controller-iscsi
+  namespace: tarn
 ---
 apiVersion: apps/v1
 kind: DaemonSet

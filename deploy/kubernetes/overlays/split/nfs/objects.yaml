@@ -159,6 +159,8 @@ spec:
           value: tarn-sidecars-nfs
         - name: SIDECAR_TOKEN_DIR
           value: /sidecar-token
+        - name: MOVE_PODS_AFTER
+          value: 30s
         image: ghcr.io/tarn-csi/tarn:dev
         imagePullPolicy: Never
         name: tarn
@@ -458,6 +460,88 @@ spec:
       app.kubernetes.io/name: tarn
   policyTypes:
   - Ingress
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  labels:
+    app.kubernetes.io/instance: tarn-nfs
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: tarn
+  name: tarn-node-loss-nfs
+rules:
+- apiGroups:
+  - ""
+  resources:
+  - pods
+  verbs:
+  - list
+  - delete
+- apiGroups:
+  - ""
+  resources:
+  - pods/status
+  verbs:
+  - patch
+- apiGroups:
+  - storage.k8s.io
+  resources:
+  - volumeattachments
+  verbs:
+  - delete
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/instance: tarn-nfs
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: tarn
+  name: tarn-node-loss-nfs
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: tarn-node-loss-nfs
+subjects:
+- kind: ServiceAccount
+  name: tarn-controller-nfs
+  namespace: tarn
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/instance: tarn-nfs
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: tarn
+  name: tarn-node-loss-nfs
+  namespace: tarn
+rules:
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  verbs:
+  - get
+  - update
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/instance: tarn-nfs
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/name: tarn
+  name: tarn-node-loss-nfs
+  namespace: tarn
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tarn-node-loss-nfs
+subjects:
+- kind: ServiceAccount
+  name: tarn-controller-nfs
+  namespace: tarn
 ---
 apiVersion: apps/v1
 kind: DaemonSet
