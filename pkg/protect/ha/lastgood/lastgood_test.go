@@ -12,7 +12,7 @@ import (
 	"github.com/tarn-csi/tarn/test/fake/fakeha"
 )
 
-const settings = "mode: controller\npools: [{name: tank, parent: tank/csi, addresses: [192.0.2.10]}]\n"
+const settings = "mode: controller\nhostName: a\nhosts: [{name: a, address: 192.0.2.10, pools: [{name: tank, parent: tank/csi}]}]\n"
 
 // start writes both files, and saves them as a daemon with the given settings does.
 func start(t *testing.T, f Files, running, file, description string) config.Config {
