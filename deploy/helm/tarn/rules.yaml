@@ -144,7 +144,7 @@ common:
       name:
         form: text
         match: '[A-Za-z_][\w.-]*'
-        never: '^(DRIVER_NAME|KEY_SECRETS|SIDECAR_(ACCOUNT|TOKEN_DIR)|POD_(NAME|UID)|NODE_(NAME|KEY_FILE)|TARN_(CONFIG|MODE|DRIVER_NAME|HOST_ROOT|ENDPOINT|KMS(_KEY_FILE)?|CA_SECRET|HTTP_ADDRESS|(NODE|HOST)_NAME|(MASTER_KEY|NODE_KEY|KEY_SERVICE)_\w+))$'
+        never: '^(DRIVER_NAME|KEY_SECRETS|MOVE_PODS_AFTER|SIDECAR_(ACCOUNT|TOKEN_DIR)|POD_(NAME|UID)|NODE_(NAME|KEY_FILE)|TARN_(CONFIG|MODE|DRIVER_NAME|HOST_ROOT|ENDPOINT|KMS(_KEY_FILE)?|CA_SECRET|HTTP_ADDRESS|(NODE|HOST)_NAME|(MASTER_KEY|NODE_KEY|KEY_SERVICE)_\w+))$'
         want: the name of a variable that the chart does not set from its other values
       value: {form: verbatim, want: a single value}
       valueFrom: {form: map, others: *any}

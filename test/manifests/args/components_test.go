@@ -37,7 +37,7 @@ func TestComponentsReachEveryController(t *testing.T) {
 			for _, o := range objects {
 				switch o.Text("kind") {
 				case "RoleBinding":
-					if name := o.Text("metadata", "name"); strings.HasPrefix(name, "tarn-keys") || strings.HasPrefix(name, "tarn-claims") || strings.HasPrefix(name, "tarn-sidecar-token") {
+					if regexp.MustCompile(`^tarn-(keys|claims|sidecar-token|node-loss)`).MatchString(o.Text("metadata", "name")) {
 						continue // each driver has its own
 					}
 					for _, account := range accounts {

@@ -104,7 +104,7 @@ func rights(objects []render.Object, account string) (list []string) {
 
 func TestSidecarPermissionsMoveToTheRouter(t *testing.T) {
 	const options = "csiDriver: {storageCapacity: true}\nchap: {secretsNamespace: a}"
-	want := append(rights(validChart(t, options), "tarn-controller"), "get replicasets", "get leases", "update leases", "patch secrets")
+	want := append(rights(validChart(t, options), "tarn-controller"), "get replicasets", "patch secrets")
 	slices.Sort(want)
 	const keyOwner = "get csidrivers, get persistentvolumes, get secrets, list persistentvolumes, list volumesnapshotcontents"
 	for name, c := range map[string]struct {

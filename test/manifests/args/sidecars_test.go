@@ -12,7 +12,8 @@ func TestTheSidecarsOfARouterCannotReachTheKeys(t *testing.T) {
 	objects := validChart(t, listed(innerHost)+"nameSuffix: -b\nsnapshots: true\ncsiDriver: {storageCapacity: true}")
 	own := rights(objects, account)
 	lacking := slices.DeleteFunc(rights(objects, "tarn-router-b"), func(r string) bool { return slices.Contains(own, r) })
-	const onlyOfTheRouter = "create secrets, create serviceaccounts/token, create tokenreviews, delete leases, get configmaps, get secrets, list leases, patch configmaps, patch leases, patch secrets"
+	const onlyOfTheRouter = "create secrets, create serviceaccounts/token, create tokenreviews, delete leases, delete pods, delete volumeattachments, " +
+		"get configmaps, get secrets, list leases, list pods, patch configmaps, patch leases, patch pods/status, patch secrets"
 	if got := strings.Join(lacking, ", "); got != onlyOfTheRouter {
 		t.Errorf("only the router can %s", got)
 	}
@@ -21,7 +22,7 @@ func TestTheSidecarsOfARouterCannotReachTheKeys(t *testing.T) {
 
 func TestTheSidecarsOfAControllerCannotReachTheKeys(t *testing.T) {
 	const account = "tarn-sidecars"
-	for _, values := range []string{"csiDriver: {storageCapacity: true}", "pools: []\nlocalOnly: true\nhosts: [{name: a, pools: [{name: tank}]}]"} {
+	for _, values := range []string{"csiDriver: {storageCapacity: true}\nmovePodsAfter: never", "pools: []\nlocalOnly: true\nhosts: [{name: a, pools: [{name: tank}]}]"} {
 		objects := validChart(t, values)
 		own := rights(objects, account)
 		lacking := slices.DeleteFunc(rights(objects, "tarn-controller"), func(r string) bool { return slices.Contains(own, r) })

@@ -245,7 +245,7 @@ ephemeral: {pool: tank, maxBytes: 1Pi, maxVolumes: 10000000}`)
 		t.Fatal(err)
 	}
 	objects = slices.DeleteFunc(objects, func(o render.Object) bool {
-		return slices.Contains([]string{"tarn-keys", "tarn-claims"}, o.Text("metadata", "name"))
+		return slices.Contains([]string{"tarn-keys", "tarn-claims", "tarn-node-loss"}, o.Text("metadata", "name"))
 	})
 	node := podsOf(t, objects)[1]
 	c, volumes := load(t, node), items(node.spec, "volumes")

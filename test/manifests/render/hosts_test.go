@@ -95,7 +95,7 @@ func TestNotesWarnOfIgnoredValues(t *testing.T) {
 		{listed(outerHost) + "pools: []\nretiredPools: old\ncontrollerConfig: {replication: {port: 2000}}", ""},
 		{listed(innerHost, secondHost) + "sharedCertificates: false\ndirectory: {servers: 192.0.2.10}", "directory.servers|pools"},
 		{listed(outerHost) + "pools: []\ncontroller: {enabled: false}\ncontrollerConfig: {closeParents: true}", "controller.enabled|controllerConfig.closeParents"},
-		{listed(outerHost) + "controllerConfig: {closeParents: false, trimInterval: 0}", "pools|controllerConfig.closeParents|controllerConfig.trimInterval"},
+		{listed(outerHost) + "pools: []\ncontrollerConfig: {closeParents: false, trimInterval: 0}", "controllerConfig.closeParents|controllerConfig.trimInterval"},
 		{"router: {nodeNames: a}", "router.nodeNames"},
 		{"controllerConfig: {iscsiOutage: 1h}", "controllerConfig.iscsiOutage"},
 	} {

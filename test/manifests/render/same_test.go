@@ -59,6 +59,9 @@ func TestChartAndKustomizeMakeTheSame(t *testing.T) {
 			}
 			want, got := byName(t, objects), map[string]any{}
 			followCapacitySteps(want, r.components)
+			if r.overlay == "encrypted" { // only the component registry needs this annotation
+				delete(want["StatefulSet tarn/tarn-controller"].(map[string]any)["metadata"].(map[string]any), "annotations")
+			}
 			for _, name := range r.values {
 				values := read(t, name)
 				for k, v := range r.extra {

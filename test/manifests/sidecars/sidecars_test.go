@@ -212,12 +212,15 @@ func TestTheRoleIsWhatTheSidecarsNeed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The key service, rebind and the sidecars' token have their own roles, which are compared rule by rule.
+	// The key service, rebind, the sidecars' token and the moves of pods have their own roles, which are compared rule by rule.
 	ownRoles := map[string]string{
 		"Role tarn/tarn-keys": "[map[apiGroups:[] resourceNames:[tarn-key-service] resources:[configmaps] verbs:[get patch]] " +
 			"map[apiGroups:[] resources:[secrets] verbs:[create]] map[apiGroups:[] resourceNames:[tarn-master-key] resources:[secrets] verbs:[get]]]",
-		"Role tarn/tarn-claims":          "[map[apiGroups:[coordination.k8s.io] resources:[leases] verbs:[list create patch delete]]]",
-		"Role tarn/tarn-sidecar-token":   "[map[apiGroups:[] resourceNames:[tarn-sidecars] resources:[serviceaccounts/token] verbs:[create]]]",
+		"Role tarn/tarn-claims":        "[map[apiGroups:[coordination.k8s.io] resources:[leases] verbs:[list create patch delete]]]",
+		"Role tarn/tarn-sidecar-token": "[map[apiGroups:[] resourceNames:[tarn-sidecars] resources:[serviceaccounts/token] verbs:[create]]]",
+		"Role tarn/tarn-node-loss":     "[map[apiGroups:[coordination.k8s.io] resources:[leases] verbs:[get update]]]",
+		"ClusterRole /tarn-node-loss": "[map[apiGroups:[] resources:[pods] verbs:[list delete]] map[apiGroups:[] resources:[pods/status] verbs:[patch]] " +
+			"map[apiGroups:[storage.k8s.io] resources:[volumeattachments] verbs:[delete]]]",
 		"ClusterRole /tarn-token-review": "[map[apiGroups:[authentication.k8s.io] resources:[tokenreviews] verbs:[create]]]",
 	}
 	ours := permissions(slices.DeleteFunc(objects, func(o render.Object) bool { return fmt.Sprint(o["rules"]) == ownRoles[o.String()] }))

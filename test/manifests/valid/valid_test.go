@@ -15,7 +15,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/kubernetes/pkg/api/legacyscheme"
-	"k8s.io/kubernetes/pkg/api/pod"
 	"k8s.io/kubernetes/pkg/apis/apps"
 	_ "k8s.io/kubernetes/pkg/apis/apps/install"
 	appsvalidation "k8s.io/kubernetes/pkg/apis/apps/validation"
@@ -99,17 +98,17 @@ func byHand(o runtime.Object) field.ErrorList {
 	case *core.Event:
 		return corevalidation.ValidateEventCreate(v, corev1.SchemeGroupVersion)
 	case *core.Pod:
-		return corevalidation.ValidatePodCreate(v, pod.GetValidationOptionsFromPodSpecAndMeta(&v.Spec, nil, &v.ObjectMeta, nil))
+		return corevalidation.ValidatePodCreate(v, corevalidation.GetValidationOptionsFromPodSpecAndMeta(&v.Spec, nil, &v.ObjectMeta, nil))
 	case *apps.StatefulSet:
-		return append(priority(v.Spec.Template), appsvalidation.ValidateStatefulSet(v, appsvalidation.StatefulSetValidationOptions{}, pod.GetValidationOptionsFromPodTemplate(&v.Spec.Template, nil))...)
+		return append(priority(v.Spec.Template), appsvalidation.ValidateStatefulSet(v, appsvalidation.StatefulSetValidationOptions{}, corevalidation.GetValidationOptionsFromPodTemplate(&v.Spec.Template, nil))...)
 	case *apps.Deployment:
-		return append(priority(v.Spec.Template), appsvalidation.ValidateDeployment(v, pod.GetValidationOptionsFromPodTemplate(&v.Spec.Template, nil))...)
+		return append(priority(v.Spec.Template), appsvalidation.ValidateDeployment(v, corevalidation.GetValidationOptionsFromPodTemplate(&v.Spec.Template, nil))...)
 	case *core.Service:
 		return corevalidation.ValidateServiceCreate(v)
 	case *batch.Job: // ValidateJob needs the selector that the server generates
-		return corevalidation.ValidatePodTemplateSpec(&v.Spec.Template, field.NewPath("template"), pod.GetValidationOptionsFromPodTemplate(&v.Spec.Template, nil))
+		return corevalidation.ValidatePodTemplateSpec(&v.Spec.Template, field.NewPath("template"), corevalidation.GetValidationOptionsFromPodTemplate(&v.Spec.Template, nil))
 	case *apps.DaemonSet:
-		return append(priority(v.Spec.Template), appsvalidation.ValidateDaemonSet(v, pod.GetValidationOptionsFromPodTemplate(&v.Spec.Template, nil))...)
+		return append(priority(v.Spec.Template), appsvalidation.ValidateDaemonSet(v, corevalidation.GetValidationOptionsFromPodTemplate(&v.Spec.Template, nil))...)
 	case *rbac.ClusterRole:
 		return rbacvalidation.ValidateClusterRole(v, rbacvalidation.ClusterRoleValidationOptions{})
 	case *rbac.ClusterRoleBinding:
