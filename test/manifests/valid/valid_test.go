@@ -77,7 +77,7 @@ func validate(o render.Object) error {
 		return err
 	}
 	legacyscheme.Scheme.Default(versioned)
-	generated := legacyscheme.Scheme.Validate(context.Background(), map[string]bool{"WorkloadWithJob": false}, versioned) // a Job needs the state of this feature gate
+	generated := legacyscheme.Scheme.Validate(context.Background(), map[string]bool{"WorkloadWithJob": false, "WorkloadWithDeployment": false}, versioned) // their feature gates
 	return append(byHand(decoded), generated...).ToAggregate()
 }
 
