@@ -27,7 +27,7 @@ const (
 // claims to fit width.
 func printTop(w io.Writer, u report.Usage, width, rows int) error {
 	if len(u.Volumes) == 0 && u.Err != nil {
-		return nil
+		return nil //nolint:nilerr // the caller prints the error
 	}
 	if len(u.Volumes) == 0 {
 		_, err := fmt.Fprintln(w, "No volumes found. Filesystems that are not mounted are not shown.")

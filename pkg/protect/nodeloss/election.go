@@ -70,3 +70,5 @@ func (m *Mover) lead(term context.Context) {
 	defer m.mu.Unlock()
 	m.term, m.termBegan = term, time.Now()
 }
+
+func isLeading(term context.Context) bool { return term != nil && term.Err() == nil }

@@ -164,7 +164,7 @@ func (m *Mover) pass(ctx context.Context, node *corev1.Node, l *loss) (time.Dura
 	switch {
 	case len(waiting) == 0:
 		return idleInterval, nil
-	case term == nil || term.Err() != nil:
+	case !isLeading(term):
 		return waitingInterval, nil
 	case early > 0:
 		return min(early, waitingInterval), nil

@@ -66,7 +66,7 @@ func Start(t *testing.T, flags ...string) Plane {
 func freePort(t *testing.T) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
-	defer l.Close()
+	defer func() { _ = l.Close() }() // it has no connections
 	return fmt.Sprint(l.Addr().(*net.TCPAddr).Port)
 }
 
