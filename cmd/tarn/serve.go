@@ -6,8 +6,10 @@ import (
 	"os"
 	"os/signal"
 
+	"github.com/go-logr/logr/funcr"
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
+	"k8s.io/klog/v2"
 
 	"github.com/tarn-csi/tarn/pkg/config"
 	"github.com/tarn-csi/tarn/pkg/daemon"
@@ -70,6 +72,8 @@ func runDaemon(ctx context.Context, flags *config.Flags, hasFallback bool) error
 	if err != nil {
 		return err
 	}
+	// The libraries of Kubernetes would log in their own format. They return their errors to Tarn too.
+	klog.SetLogger(funcr.New(func(_, line string) { log.WithField("detail", line).Debug("a library of Kubernetes reports") }, funcr.Options{}))
 	for _, warning := range cfg.Warnings {
 		log.Warn(warning)
 	}

@@ -125,7 +125,7 @@ var ownPieces = []piece{
 	cluster("k8s-import").only("Moves").in("cmd/kubectl-tarn").byHand().alone(),
 	cluster("k8s-import").only("Kills").in("cmd/kubectl-tarn").byHand().alone(),
 	cluster("k8s-nvme"),
-	goTests("node-loss", "node-loss", "TestWorkloads", "TestSteps", "TestAllNodes", "TestTime", "TestScale").in("test/nodeloss").needing("k8s-programs").alone(),
+	goTests("node-loss", "node-loss", "TestWorkloads", "TestSteps", "TestAllNodes", "TestOwners", "TestTime", "TestScale").in("test/nodeloss").needing("k8s-programs").alone(),
 	whole("owners", "owners", "TestOwners", "Import Interruption UndoWithoutEdits Replace Restore Adoption ForceAfterUndo Quota Move Discard").
 		in("test/owners test/flux").needing("k8s-programs"),
 

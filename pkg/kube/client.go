@@ -65,8 +65,13 @@ func Open(kubeconfig string) (*Client, error) {
 	file := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(&clientcmd.ClientConfigLoadingRules{ExplicitPath: kubeconfig}, nil)
 	config, err := file.ClientConfig()
 	namespace, _, namespaceErr := file.Namespace()
-	if err := cmp.Or(err, namespaceErr); err != nil {
+	switch err := cmp.Or(err, namespaceErr); {
+	case clientcmd.IsEmptyConfig(err):
+		return nil, fmt.Errorf("kubeconfig %s names no server: set current-context", kubeconfig)
+	case err != nil:
 		return nil, fmt.Errorf("cannot read the kubeconfig: %w", err)
+	case !strings.HasPrefix(config.Host, "https://"):
+		return nil, fmt.Errorf("the server in kubeconfig %s is %q; it must be https://HOST:PORT, as `kubectl cluster-info` shows", kubeconfig, config.Host)
 	}
 	return New(config, namespace)
 }
@@ -105,14 +110,19 @@ func New(config *rest.Config, namespace string) (c *Client, err error) {
 	config.UserAgent, config.QPS = "tarn/"+version.Version, -1 // the API server shares its capacity by itself
 	config.ContentType, config.AcceptContentTypes = runtime.ContentTypeJSON, runtime.ContentTypeProtobuf+", "+runtime.ContentTypeJSON
 	config.WarningHandler = rest.NoWarnings{}
+	if config.Proxy == nil { // HTTPS_PROXY is for backups
+		config.Proxy = http.ProxyURL(nil)
+	}
 	c = &Client{Namespace: namespace, config: config}
 	if c.transport, err = rest.TransportFor(config); err != nil {
 		return nil, fmt.Errorf("cannot use the credentials for the API server: %w", err)
 	}
-	return c, errors.Join(c.Groups.connect(config, &http.Client{Transport: c.transport, Timeout: requestTimeout}), c.Watches.connect(config, &http.Client{Transport: c.transport}))
+	return c, errors.Join(c.Groups.connect(config, c.transport, requestTimeout), c.Watches.connect(config, c.transport, 0))
 }
 
-func (g *Groups) connect(config *rest.Config, over *http.Client) error {
+func (g *Groups) connect(config *rest.Config, transport http.RoundTripper, timeout time.Duration) error {
+	// The transport would send the token to the target of a redirect.
+	over := &http.Client{Transport: transport, Timeout: timeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	var errs [6]error
 	g.Core, errs[0] = corev1.NewForConfigAndClient(config, over)
 	g.Storage, errs[1] = storagev1.NewForConfigAndClient(config, over)

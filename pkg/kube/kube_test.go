@@ -2,13 +2,14 @@ package kube
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
-	"time"
-
 	"testing/synctest"
+	"time"
 
 	"go.uber.org/goleak"
 	"k8s.io/client-go/rest"
@@ -71,6 +72,36 @@ func TestTheAccountOutlivesItsPath(t *testing.T) {
 	accountVolume(t, moved, map[string]string{"token": "rotated"})
 	if token, err := os.ReadFile(c.config.BearerTokenFile); string(token) != "rotated" {
 		t.Errorf("client-go would read the token %q: %v", token, err)
+	}
+}
+
+func TestTheTokenGoesOnlyToTheAPIServer(t *testing.T) {
+	c, err := OpenAccount(fakekube.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/elsewhere" {
+			t.Error("the client has followed a redirect")
+			return
+		}
+		http.Redirect(w, r, "/elsewhere", http.StatusFound)
+	})))
+	must(t, err)
+	defer func() { must(t, c.Close()) }()
+	if _, err := c.ReadSecret(t.Context(), "a"); StatusCode(err) != http.StatusFound {
+		t.Errorf("got %v", err)
+	}
+	// Go never sends a request for loopback to a proxy, so a request would prove nothing.
+	if c.config.Proxy == nil {
+		t.Error("client-go would use HTTPS_PROXY")
+	}
+}
+
+func TestAnUnusableKubeconfigIsExplained(t *testing.T) {
+	const lists = "contexts: [{name: a, context: {cluster: a}}]\nclusters: [{name: a, cluster: {server: '192.0.2.1:6443'}}]"
+	for text, want := range map[string]string{lists: "set current-context", "current-context: a\n" + lists: "must be https://"} {
+		path := t.TempDir() + "/kubeconfig"
+		must(t, os.WriteFile(path, []byte(text), 0o600))
+		if _, err := Open(path); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
 	}
 }
 

@@ -33,6 +33,7 @@ func TestWorkloads(t *testing.T) {
 		{"StatefulSet", app{name: "hasty", spec: "terminationGracePeriodSeconds: 0"}, ""},
 		{"Deployment", app{name: "deployed"}, ""},
 		{"Deployment", app{name: "shared"}, ""},
+		{"Job", app{name: "job", spec: "restartPolicy: Never"}, ""},
 		{"Pod", app{name: "operated", metadata: ownedBy("Cluster")}, ""},
 		{"Pod", app{name: "admitted", metadata: ownedBy("VirtualMachineInstance") + fmt.Sprintf(annotation, true)}, ""},
 
@@ -172,5 +173,25 @@ func TestAllNodes(t *testing.T) {
 		if s.hasSeen("terminating", name, name) || s.hasSeen("detaching", name, name) {
 			t.Errorf("Tarn has begun to move the pod of %s", name)
 		}
+	}
+}
+
+// TestOwners has an owner that insists on the lost node, and one whose Node is deleted before Tarn acts.
+func TestOwners(t *testing.T) {
+	s := newSite(t)
+	s.startPairs(t, "deleted", "pinned")
+	s.apply(t, s.claim("fixed", "ReadWriteOnce"), app{name: "fixed", claim: "fixed", group: "pinned", spec: "nodeName: pinned"}.as("Deployment"))
+	s.awaitRunning(t, "fixed", "pinned")
+	s.setDead("deleted", true)
+	s.setDead("pinned", true)
+	s.awaitAge(t, 5*time.Second, "tainted", "deleted")
+	rig.Must(t, s.api.CoreV1().Nodes().Delete(t.Context(), "deleted", metav1.DeleteOptions{}))
+	s.awaitRunning(t, "deleted", "deleted-spare")
+	if took := time.Since(s.when("tainted", "deleted")); took > 2*time.Minute {
+		t.Errorf("the move from the deleted Node has taken %v", took)
+	}
+	s.awaitAge(t, 30*time.Second, "terminating", "fixed", "pinned")
+	if pods, err := s.api.CoreV1().Pods("default").List(t.Context(), metav1.ListOptions{LabelSelector: "app=fixed"}); err != nil || len(pods.Items) > 2 {
+		t.Errorf("the Deployment has %d pods: %v", len(pods.Items), err)
 	}
 }

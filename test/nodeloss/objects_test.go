@@ -37,8 +37,11 @@ func (a app) template() string {
 
 // as returns the manifest of a workload, or of a pod.
 func (a app) as(kind string) string {
-	if kind == "Pod" {
+	switch kind {
+	case "Pod":
 		return "{apiVersion: v1, kind: Pod, " + a.template() + "}"
+	case "Job": // this policy waits for the end of the old pod
+		return fmt.Sprintf("{apiVersion: batch/v1, kind: Job, metadata: {name: %s}, spec: {podReplacementPolicy: Failed, template: {%s}}}", a.name, a.template())
 	}
 	return fmt.Sprintf("{apiVersion: apps/v1, kind: %s, metadata: {name: %s}, spec: {selector: {matchLabels: {app: %[2]s}}, template: {%s}}}", kind, a.name, a.template())
 }

@@ -51,7 +51,7 @@ const (
 var controllers = []string{
 	"node-lifecycle-controller", "taint-eviction-controller", "persistentvolume-attach-detach-controller", "persistentvolume-binder-controller",
 	"statefulset-controller", "deployment-controller", "replicaset-controller", "daemonset-controller", "ephemeral-volume-controller",
-	"persistentvolumeclaim-protection-controller", "serviceaccount-controller",
+	"persistentvolumeclaim-protection-controller", "serviceaccount-controller", "job-controller", "pod-garbage-collector-controller",
 }
 
 // site is a cluster with two routers and a storage host.

@@ -85,14 +85,15 @@ func lostTaint(n *corev1.Node) *corev1.Taint {
 	return &n.Spec.Taints[i]
 }
 
-// lostNode returns nil unless the cache has the node as lost.
-func (m *Mover) lostNode(name string) *corev1.Node {
+// cachedNode returns nil if the Node does not exist.
+func (m *Mover) cachedNode(name string) *corev1.Node {
 	o, _, _ := m.nodes.GetStore().GetByKey(name) // a store in memory has no errors
-	if n, exists := o.(*corev1.Node); exists && lostTaint(n) != nil {
-		return n
-	}
-	return nil
+	n, _ := o.(*corev1.Node)
+	return n
 }
+
+// hasReturned reports whether a lost node exists, and is no longer lost.
+func hasReturned(n *corev1.Node) bool { return n != nil && lostTaint(n) == nil }
 
 func (m *Mover) hasRefuge() bool {
 	return slices.ContainsFunc(m.nodes.GetStore().List(), func(o any) bool {

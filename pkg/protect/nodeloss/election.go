@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+	"net/http"
 	"os"
 	"sync"
 	"time"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/base/retry"
+	"github.com/tarn-csi/tarn/pkg/kube"
 )
 
 // These are the times of Kubernetes' own controllers. Another Mover leads long before a dead node gets its taint.
@@ -26,6 +28,27 @@ func LeaseName(driver string) string {
 	return fmt.Sprintf("tarn-node-loss-%x", sum[:4])
 }
 
+// reportingLock tells a Mover why its Lease is unreadable, which the elector would only log.
+type reportingLock struct {
+	mover *Mover
+	resourcelock.Interface
+}
+
+func (l reportingLock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
+	record, raw, err := l.Interface.Get(ctx)
+	if ctx.Err() != nil {
+		return record, raw, err
+	}
+	m, failure := l.mover, kube.IgnoreStatus(err, http.StatusNotFound)
+	if m.logOnce.IsNewError("election", failure) {
+		m.cfg.Log.WithError(failure).Warn("cannot elect the pod that moves the pods of lost nodes, will retry")
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.leaseErr = failure
+	return record, raw, err
+}
+
 // campaign takes part in the election until ctx ends, except while this process is unfit.
 func (m *Mover) campaign(ctx context.Context) error {
 	host, err := os.Hostname()
@@ -33,10 +56,10 @@ func (m *Mover) campaign(ctx context.Context) error {
 		return err
 	}
 	config := leaderelection.LeaderElectionConfig{
-		Lock: &resourcelock.LeaseLock{
+		Lock: reportingLock{m, &resourcelock.LeaseLock{
 			LeaseMeta: metav1.ObjectMeta{Namespace: m.cfg.API.Namespace, Name: LeaseName(m.cfg.Driver)}, Client: m.cfg.API.Coordination,
 			LockConfig: resourcelock.ResourceLockConfig{Identity: host + "_" + rand.Text()},
-		},
+		}},
 		LeaseDuration: leaseDuration, RenewDeadline: renewDeadline, RetryPeriod: retryPeriod, ReleaseOnCancel: true,
 		Callbacks: leaderelection.LeaderCallbacks{OnStartedLeading: m.lead, OnStoppedLeading: func() {}},
 	}

@@ -1,6 +1,7 @@
 package nodeloss
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -13,7 +14,6 @@ import (
 	utilcache "k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/workqueue"
-	"k8s.io/klog/v2"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
 	"github.com/tarn-csi/tarn/pkg/controller/report"
@@ -59,15 +59,19 @@ type Mover struct {
 	// term is the context of this Mover's leadership, which began at termBegan. It is nil before the first.
 	term      context.Context
 	termBegan time.Time
+	// leaseErr is the error of the last attempt to read the election's Lease.
+	leaseErr error
 }
 
-// loss is one continuous absence of a node.
+// loss is one continuous silence of a node. It begins before Kubernetes sets the taint.
 type loss struct {
-	// noticed comes from this machine's clock, because that of the taint can differ.
-	noticed time.Time
-	// known and failure belong to the node's pass, and waiting needs Mover.mu.
+	// known and failure belong to the node's pass. The other fields need Mover.mu.
 	known   bindings
 	failure error
+	// node is the last state of the Node. It outlasts the deletion of a Node that has the taint.
+	node *corev1.Node
+	// tainted comes from this machine's clock, because that of the taint can differ.
+	tainted time.Time
 	waiting []status.WaitingClaim
 }
 
@@ -82,7 +86,6 @@ func New(cfg Config) (*Mover, error) {
 
 // Run works until ctx ends.
 func (m *Mover) Run(ctx context.Context) (err error) {
-	ctx = klog.NewContext(ctx, klog.Logger{}) // client-go would log in its own format
 	var work sync.WaitGroup
 	defer work.Wait()
 	defer m.queue.ShutDown()
@@ -118,12 +121,19 @@ func (m *Mover) Waiting() (list []status.WaitingClaim) {
 func (m *Mover) notice(node string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.lostNode(node) == nil {
+	n, l := m.cachedNode(node), m.losses[node]
+	wasLost := l != nil && lostTaint(l.node) != nil
+	switch {
+	case n == nil && wasLost:
+	case n == nil || readiness(n) != corev1.ConditionUnknown:
 		delete(m.losses, node)
 		return
-	}
-	if m.losses[node] == nil {
-		m.losses[node] = &loss{noticed: time.Now(), known: bindings{}}
+	case l == nil:
+		m.losses[node] = &loss{known: bindings{}, node: n, tainted: time.Now()}
+	case wasLost:
+		l.node = n
+	default:
+		l.node, l.tainted = n, time.Now()
 	}
 	m.queue.AddAfter(node, nextStep)
 }
@@ -135,12 +145,12 @@ func (m *Mover) serveNext(ctx context.Context) bool {
 	}
 	defer m.queue.Done(name)
 	m.mu.Lock()
-	l, node := m.losses[name], m.lostNode(name)
+	l := m.losses[name]
 	m.mu.Unlock()
-	if l == nil || node == nil {
+	if l == nil {
 		return true
 	}
-	pause, err := m.pass(ctx, node, l)
+	pause, err := m.pass(ctx, l)
 	if ctx.Err() == nil && m.logOnce.IsNewError("node "+name, err) {
 		m.cfg.Log.WithError(err).WithField("node", name).Warn("cannot move the pods of a lost node, will retry")
 	}
@@ -149,23 +159,31 @@ func (m *Mover) serveNext(ctx context.Context) bool {
 }
 
 // pass returns the time until the next one.
-func (m *Mover) pass(ctx context.Context, node *corev1.Node, l *loss) (time.Duration, error) {
-	s, err := m.read(ctx, node, l.known)
-	if err != nil {
-		return waitingInterval, err
+func (m *Mover) pass(ctx context.Context, l *loss) (time.Duration, error) {
+	m.mu.Lock()
+	node, tainted, leaseErr := l.node, l.tainted, m.leaseErr
+	if isLeading(m.term) {
+		leaseErr = nil // a leader renews its Lease without reading it
 	}
-	s.failure = l.failure
+	m.mu.Unlock()
+	s, err := m.read(ctx, node, l.known)
+	if s.failure = cmp.Or(err, leaseErr, l.failure); err != nil {
+		s.pods, s.halt = nil, s.failed()
+	}
 	waiting := s.waiting()
 	m.mu.Lock()
 	l.waiting = waiting
+	if err == nil && len(waiting) == 0 && m.cachedNode(s.node) == nil {
+		delete(m.losses, s.node)
+	}
 	// A new leader waits again, because the API server may have been away, and the node has had no chance to report.
-	term, early := m.term, m.cfg.Delay-min(time.Since(l.noticed), time.Since(m.termBegan))
+	term, early := m.term, m.cfg.Delay-min(time.Since(tainted), time.Since(m.termBegan))
 	m.mu.Unlock()
 	switch {
-	case len(waiting) == 0:
+	case err == nil && len(waiting) == 0:
 		return idleInterval, nil
-	case !isLeading(term):
-		return waitingInterval, nil
+	case s.halt != hindrance{} || !isLeading(term):
+		return waitingInterval, err
 	case early > 0:
 		return min(early, waitingInterval), nil
 	}

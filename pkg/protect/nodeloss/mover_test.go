@@ -26,7 +26,7 @@ func TestAPodOutlastsItsVolumesAccess(t *testing.T) {
 		m := s.lose()
 		s.after(time.Hour)
 		s.revoke()
-		s.after(time.Second, "release")
+		s.after(time.Second, "fail", "release")
 		s.after(waitingInterval)
 		s.wantWaiting(m, "")
 	})
@@ -71,15 +71,100 @@ func TestNothingMovesWhileAConditionFails(t *testing.T) {
 }
 
 func TestAPodThatStaysKeepsASharedVolume(t *testing.T) {
+	// A StatefulSet would not replace its pod, so that pod gets no eviction.
+	for owner, steps := range map[string][]string{"ReplicaSet": {"mark", "evict"}, "StatefulSet": nil} {
+		simulate(t, func(s *site) {
+			s.must(s.api.Tracker().Update(podsResource, newPod("web", owner), "shop"))
+			s.add(newPod("shipper", "DaemonSet"))
+			m := s.start(delay)
+			s.setNode(node(worker, false))
+			s.after(time.Hour, steps...)
+			s.wantWaiting(m, "pod shop/shipper belongs to that node")
+			if events, err := s.api.CoreV1().Events("shop").List(s.Context(), metav1.ListOptions{}); err != nil || len(events.Items) != 2+len(steps)/2 {
+				s.Errorf("want an event on each pod, and one for an eviction: %v, %v", events, err)
+			}
+		})
+	}
+}
+
+func TestAReplacementOnTheLostNodeStays(t *testing.T) {
 	simulate(t, func(s *site) {
-		s.add(newPod("shipper", "DaemonSet"))
+		m := s.lose()
+		s.revoke()
+		s.after(time.Second, "fail", "release")
+		again := newPod("web", "StatefulSet")
+		again.UID, again.CreationTimestamp = "again", metav1.Now()
+		s.add(again)
+		s.add(newAttachment())
+		s.after(time.Hour)
+		s.wantWaiting(m, "was put on that node after its loss")
+	})
+}
+
+func TestAReleaseContinuesAfterItsFirstRequest(t *testing.T) {
+	simulate(t, func(s *site) {
+		s.lose()
+		s.change(func() { s.failing = "delete pods" })
+		s.revoke()
+		s.after(time.Second, "fail")
+		s.change(func() { s.failing = "" })
+		s.after(time.Minute, "fail", "release")
+	})
+}
+
+func TestADeletedNodeStaysLostOnlyIfItHadTheTaint(t *testing.T) {
+	for hasTaint, steps := range map[bool][]string{true: {"mark", "evict", "detach"}, false: nil} {
+		simulate(t, func(s *site) {
+			m, silent := s.start(delay), node(worker, false)
+			if !hasTaint {
+				silent.Spec.Taints = nil
+			}
+			s.setNode(silent)
+			s.after(time.Second)
+			s.must(s.api.Tracker().Delete(nodesResource, "", worker))
+			s.after(time.Minute, steps...)
+			if s.revoke(); hasTaint {
+				s.after(time.Minute, "fail", "release")
+			}
+			s.wantWaiting(m, "")
+		})
+	}
+}
+
+func TestTheDelayBeginsWithTheTaint(t *testing.T) {
+	simulate(t, func(s *site) {
+		m, silent := s.start(delay), node(worker, false)
+		silent.Spec.Taints = nil
+		s.setNode(silent)
+		s.after(time.Hour)
+		s.wantWaiting(m, "postpones if many nodes are lost")
+		s.setNode(node(worker, false))
+		s.after(delay - time.Second)
+		s.after(2*time.Second, "mark", "evict", "detach")
+	})
+}
+
+func TestAMissingRightIsReported(t *testing.T) {
+	for _, request := range []string{"list pods", "get leases"} {
+		simulate(t, func(s *site) {
+			s.failing = request
+			m := s.start(delay)
+			s.setNode(node(worker, false))
+			s.after(time.Hour)
+			s.wantWaiting(m, "a step has failed ("+request+" fails)")
+		})
+	}
+}
+
+func TestAPodThatToleratesEachTaintNeedsADeletionToo(t *testing.T) {
+	simulate(t, func(s *site) {
+		p := newPod("web", "StatefulSet")
+		p.Spec.Tolerations = []corev1.Toleration{{Operator: corev1.TolerationOpExists}}
+		s.must(s.api.Tracker().Update(podsResource, p, "shop"))
 		m := s.start(delay)
 		s.setNode(node(worker, false))
-		s.after(time.Hour, "mark", "evict")
-		s.wantWaiting(m, "pod shop/shipper belongs to that node")
-		if events, err := s.api.CoreV1().Events("shop").List(s.Context(), metav1.ListOptions{}); err != nil || len(events.Items) != 3 {
-			s.Errorf("want two events on web, and one on shipper: %v, %v", events, err)
-		}
+		s.after(time.Minute)
+		s.wantWaiting(m, "out-of-service=nodeshutdown:NoExecute`, and delete the pod")
 	})
 }
 

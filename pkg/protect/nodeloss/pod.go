@@ -20,7 +20,7 @@ const Annotation = "tarn-csi.github.io/move-on-node-loss"
 // defaultToleration is what Kubernetes gives each pod that has no toleration of its own for a lost node.
 const defaultToleration = 5 * time.Minute
 
-// pod is a pod of a lost node that has not finished.
+// pod is a pod of a lost node.
 type pod struct {
 	*corev1.Pod
 	// claims has an entry for each of its claims, of any driver.
@@ -48,6 +48,30 @@ func (p pod) isTerminating() bool { return p.DeletionTimestamp != nil }
 // isForced reports whether only a finalizer keeps the pod's object.
 func (p pod) isForced() bool {
 	return p.isTerminating() && ptr.Deref(p.DeletionGracePeriodSeconds, 0) == 0
+}
+
+// hasEnded reports whether the pod needs no step. That is false between the two requests of Mover.release.
+func (p pod) hasEnded() bool {
+	return (p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed) && (!p.isTerminating() || p.isForced())
+}
+
+// isReplacedAtOnce reports whether the pod's owner creates another while this one is still terminating.
+func (p pod) isReplacedAtOnce() bool {
+	owner := metav1.GetControllerOf(p)
+	return owner != nil && owner.Kind == "ReplicaSet"
+}
+
+// followsLoss reports whether the pod was created for a node that was lost already.
+func (p pod) followsLoss(lost *corev1.Taint) bool {
+	return lost.TimeAdded != nil && lost.TimeAdded.Before(&p.CreationTimestamp)
+}
+
+// toleration returns the first toleration that matches, or nil. Kubernetes ignores the others (GetMatchingTolerations in pkg/apis/core/v1/helper).
+func (p pod) toleration(taint *corev1.Taint) *corev1.Toleration {
+	if i := slices.IndexFunc(p.Spec.Tolerations, func(t corev1.Toleration) bool { return t.ToleratesTaint(klog.Logger{}, taint, false) }); i >= 0 {
+		return &p.Spec.Tolerations[i]
+	}
+	return nil
 }
 
 func (p pod) ourClaims() []claim {
@@ -123,13 +147,12 @@ func (p pod) canWrite(volume string) bool {
 	return slices.ContainsFunc(mounts, func(m corev1.VolumeMount) bool { return m.Name == volume && !m.ReadOnly })
 }
 
-// whyTolerates uses only the first matching toleration, as Kubernetes does (GetMatchingTolerations in pkg/apis/core/v1/helper).
 func (p pod) whyTolerates(lost *corev1.Taint, now time.Time) string {
-	i := slices.IndexFunc(p.Spec.Tolerations, func(t corev1.Toleration) bool { return t.ToleratesTaint(klog.Logger{}, lost, false) })
-	if i < 0 {
+	toleration := p.toleration(lost)
+	if toleration == nil {
 		return ""
 	}
-	seconds := p.Spec.Tolerations[i].TolerationSeconds
+	seconds := toleration.TolerationSeconds
 	switch {
 	case seconds == nil:
 		return "tolerates a lost node without a limit"

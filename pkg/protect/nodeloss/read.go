@@ -25,7 +25,12 @@ type bindings map[types.UID][]claim
 
 // read returns the scene of a lost node.
 func (m *Mover) read(ctx context.Context, node *corev1.Node, known bindings) (scene, error) {
-	s := scene{driver: m.cfg.Driver, node: node.Name, taint: lostTaint(node), now: time.Now(), isOff: m.cfg.Delay == 0, hasRefuge: m.hasRefuge()}
+	s := scene{driver: m.cfg.Driver, node: node.Name, taint: lostTaint(node), now: time.Now(), hasRefuge: m.hasRefuge()}
+	if m.cfg.Delay == 0 {
+		s.halt = hindrance{"automatic moves are off", s.taintRemedy()}
+	} else if s.taint == nil {
+		s.halt = hindrance{"Kubernetes has not marked the node as unreachable yet, which it postpones if many nodes are lost", "repair the nodes, or " + s.taintRemedy()}
+	}
 	for _, a := range m.attachmentsOn(node.Name) {
 		if known[a.UID] == nil {
 			c, err := m.readVolume(ctx, *a.Spec.Source.PersistentVolumeName)
@@ -38,7 +43,7 @@ func (m *Mover) read(ctx context.Context, node *corev1.Node, known bindings) (sc
 			s.attachments = append(s.attachments, attachment{a, c})
 		}
 	}
-	if s.isOff {
+	if s.halt != (hindrance{}) {
 		return s, nil
 	}
 	// The API server has an index for this selector, so Tarn needs no cache of all pods.
@@ -47,7 +52,7 @@ func (m *Mover) read(ctx context.Context, node *corev1.Node, known bindings) (sc
 		return s, err
 	}
 	for _, p := range pods {
-		if p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed {
+		if (pod{Pod: p}).hasEnded() {
 			continue
 		}
 		if claims, isKnown := known[p.UID]; !isKnown || slices.ContainsFunc(claims, func(c claim) bool { return c.pv == "" }) {

@@ -20,13 +20,13 @@ type scene struct {
 	driver, node string
 	taint        *corev1.Taint
 	now          time.Time
-	// isOff is true if Tarn only reports. pods and answers are empty then.
-	isOff bool
+	// halt is set if Tarn only reports the attachments. pods is empty then.
+	halt hindrance
 	// hasRefuge is true if another node accepts pods.
 	hasRefuge   bool
 	pods        []pod
 	attachments []attachment
-	// failure is the error of the steps of the last pass.
+	// failure is an error of this pass, of the election, or of the steps of the last pass.
 	failure error
 	// answers has an entry for each volume of the pods and the attachments, by its ID.
 	answers map[string]answer
@@ -46,15 +46,22 @@ type answer struct {
 // hindrance is the reason why something cannot leave the node yet, or the zero value.
 type hindrance struct{ why, remedy string }
 
+// outOfService is the taint with which a person confirms that a node is off.
+var outOfService = &corev1.Taint{Key: corev1.TaintNodeOutOfService, Value: "nodeshutdown", Effect: corev1.TaintEffectNoExecute}
+
 func (s scene) taintRemedy() string {
-	return "once that machine is off, run `kubectl taint node " + s.node + " " + corev1.TaintNodeOutOfService + "=nodeshutdown:NoExecute`"
+	return "once that machine is off, run `kubectl taint node " + s.node + " " + outOfService.ToString() + "`"
+}
+
+func (s scene) failed() hindrance {
+	return hindrance{fmt.Sprintf("a step has failed (%v)", s.failure), "remove that cause, or " + s.taintRemedy()}
 }
 
 // hindersVolume returns what keeps Tarn from taking a volume from the node.
 func (s scene) hindersVolume(c claim) hindrance {
 	switch a := s.answers[c.volumeID]; {
 	case a.err != nil:
-		return hindrance{fmt.Sprintf("the host of %s does not answer (%v)", c.name, a.err), "repair that host, or promote its standby"}
+		return hindrance{fmt.Sprintf("the host of %s does not answer (%v)", c.name, a.err), "repair or upgrade that host"}
 	case a.IsLocal:
 		return hindrance{c.name + " is mounted on the storage host itself", "repair the kubelet of that host"}
 	case !a.ShutsOut:
@@ -68,7 +75,13 @@ func (s scene) hindersVolume(c claim) hindrance {
 // hindersPod returns what keeps Tarn from deleting a pod.
 func (s scene) hindersPod(p pod) (h hindrance) {
 	if why := p.whyStays(s.driver, s.taint, s.now); why != "" {
-		return hindrance{"pod " + p.name() + " " + why, s.taintRemedy()}
+		if h = (hindrance{"pod " + p.name() + " " + why, s.taintRemedy()}); p.toleration(outOfService) != nil {
+			h.remedy += ", and delete the pod"
+		}
+		return h
+	}
+	if p.followsLoss(s.taint) && !p.isTerminating() { // its replacement would go there too, without end
+		return hindrance{"pod " + p.name() + " was put on that node after its loss", "remove the nodeName or the toleration that allows this from its owner"}
 	}
 	for _, c := range p.claims {
 		h = cmp.Or(h, s.hindersVolume(c))
@@ -88,9 +101,11 @@ func (s scene) hindersAttachment(a attachment) hindrance {
 	return h
 }
 
-// toEvict returns the pods whose deletion can begin.
+// toEvict returns the pods whose deletion can begin. It omits those that would get no replacement.
 func (s scene) toEvict() []pod {
-	return slices.DeleteFunc(slices.Clone(s.pods), func(p pod) bool { return p.isTerminating() || s.hindersPod(p) != hindrance{} })
+	return slices.DeleteFunc(slices.Clone(s.pods), func(p pod) bool {
+		return p.isTerminating() || s.hindersPod(p) != hindrance{} || !p.isReplacedAtOnce() && s.hindersMove(p) != hindrance{}
+	})
 }
 
 // toDetach returns the attachments that only terminating pods use, or none. A pod that was not terminating would keep
@@ -149,21 +164,22 @@ func (s scene) waiting() (list []status.WaitingClaim) {
 	found := map[string]hindrance{}
 	for _, p := range s.pods {
 		for _, c := range p.ourClaims() {
-			if !p.belongsToNode() || !c.isShared {
+			hasLeft := p.isTerminating() && !s.isGranted(c) && slices.ContainsFunc(p.claims, s.isGranted)
+			if !hasLeft && (!p.belongsToNode() || !c.isShared) {
 				found[c.name] = cmp.Or(found[c.name], s.hindersMove(p))
 			}
 		}
 	}
 	for _, a := range s.attachments {
-		if s.isOff {
-			found[a.name] = hindrance{"automatic moves are off", s.taintRemedy()}
+		if s.halt != (hindrance{}) {
+			found[a.name] = s.halt
 		} else if !slices.ContainsFunc(s.pods, func(p pod) bool { return p.uses(a.pv) }) {
 			found[a.name] = cmp.Or(s.hindersAttachment(a), detachFailure(a))
 		}
 	}
 	otherwise := hindrance{"Tarn is about to move it", "wait two minutes"}
 	if s.failure != nil {
-		otherwise = hindrance{fmt.Sprintf("a step has failed (%v)", s.failure), "remove that cause, or " + s.taintRemedy()}
+		otherwise = s.failed()
 	}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		h := cmp.Or(found[name], otherwise)

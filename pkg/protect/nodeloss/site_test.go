@@ -66,7 +66,7 @@ func simulate(t *testing.T, test func(*site)) {
 func node(name string, isReady bool) *corev1.Node {
 	n := &corev1.Node{Name: name, Status: corev1.NodeStatus{Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}}}
 	if !isReady {
-		n.Status.Conditions[0].Status, n.Spec.Taints = corev1.ConditionUnknown, []corev1.Taint{{Key: corev1.TaintNodeUnreachable, Effect: corev1.TaintEffectNoExecute}}
+		n.Status.Conditions[0].Status, n.Spec.Taints = corev1.ConditionUnknown, []corev1.Taint{{Key: corev1.TaintNodeUnreachable, Effect: corev1.TaintEffectNoExecute, TimeAdded: new(metav1.Now())}}
 	}
 	return n
 }
@@ -110,8 +110,8 @@ func (s *site) react(a clienttesting.Action) (bool, runtime.Object, error) {
 	if s.failing == request || s.failing == "all" {
 		return true, nil, fmt.Errorf("%s fails", request)
 	}
-	if request == "patch pods" {
-		s.steps = append(s.steps, "mark")
+	if patch, isPatch := a.(clienttesting.PatchAction); isPatch && request == "patch pods" {
+		s.steps = append(s.steps, map[bool]string{false: "mark", true: "fail"}[strings.Contains(string(patch.GetPatch()), `"phase":"Failed"`)])
 	}
 	deletion, isDeletion := a.(clienttesting.DeleteActionImpl)
 	if !isDeletion {

@@ -40,12 +40,12 @@ func (m *Mover) act(ctx context.Context, s scene) error {
 	}
 	// The cache can be old, as after an outage of the API server.
 	node, err := m.cfg.API.Core.Nodes().Get(ctx, s.node, metav1.GetOptions{})
-	if err != nil || lostTaint(node) == nil {
-		return kube.IgnoreStatus(err, http.StatusNotFound)
+	if isDeleted := kube.StatusCode(err) == http.StatusNotFound; !isDeleted && (err != nil || hasReturned(node)) {
+		return err
 	}
 	var errs []error
 	step := func(do func() error) {
-		if m.lostNode(s.node) != nil { // a node can return during a long pass
+		if !hasReturned(m.cachedNode(s.node)) { // a node can return during a long pass
 			// The next pass reads an object that has changed or is gone.
 			errs = append(errs, kube.IgnoreStatus(do(), http.StatusNotFound, http.StatusConflict))
 		}
@@ -65,16 +65,9 @@ func (m *Mover) act(ctx context.Context, s scene) error {
 // evict begins the deletion of a pod. Its object stays, because only the node could confirm the end of its grace period.
 func (m *Mover) evict(ctx context.Context, s scene, p pod) error {
 	pods, message := m.cfg.API.Core.Pods(p.Namespace), "node "+s.node+" is lost, so Tarn deletes this pod, and takes its volumes from that node"
-	patch, err := json.Marshal(map[string]any{
-		"metadata": metav1.ObjectMeta{ResourceVersion: p.ResourceVersion},
-		"status": map[string]any{"conditions": []corev1.PodCondition{{
-			Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: "DeletionByTarn", Message: message, LastTransitionTime: metav1.Now(),
-		}}},
-	})
-	if err != nil {
-		return err
-	}
-	marked, err := pods.Patch(ctx, p.Name, types.StrategicMergePatchType, patch, metav1.PatchOptions{}, "status")
+	marked, err := m.patchStatus(ctx, p, corev1.PodStatus{Conditions: []corev1.PodCondition{{
+		Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, Reason: "DeletionByTarn", Message: message, LastTransitionTime: metav1.Now(),
+	}}})
 	if err != nil {
 		return fmt.Errorf("cannot mark pod %s: %w", p.name(), err)
 	}
@@ -87,6 +80,15 @@ func (m *Mover) evict(ctx context.Context, s scene, p pod) error {
 	m.tell(ctx, p, ReasonEvicted, message)
 	m.queue.AddAfter(s.node, nextStep) // no watch reports the pods
 	return nil
+}
+
+// patchStatus sets the fields of a status that are not empty, unless the pod has changed.
+func (m *Mover) patchStatus(ctx context.Context, p pod, fields corev1.PodStatus) (*corev1.Pod, error) {
+	patch, err := json.Marshal(map[string]any{"metadata": metav1.ObjectMeta{ResourceVersion: p.ResourceVersion}, "status": fields})
+	if err != nil {
+		return nil, err
+	}
+	return m.cfg.API.Core.Pods(p.Namespace).Patch(ctx, p.Name, types.StrategicMergePatchType, patch, metav1.PatchOptions{}, "status")
 }
 
 // detach deletes an attachment. The finalizer of csi-attacher keeps it until the host has revoked the node's access.
@@ -111,7 +113,13 @@ func (m *Mover) release(ctx context.Context, s scene, p pod) error {
 			return err
 		}
 	}
-	err := m.cfg.API.Core.Pods(p.Namespace).Delete(ctx, p.Name, metav1.DeleteOptions{GracePeriodSeconds: new(int64), Preconditions: &metav1.Preconditions{UID: &p.UID}})
+	var err error
+	if p.Status.Phase != corev1.PodSucceeded { // a Job can wait for this phase, which Kubernetes' own garbage collector sets too
+		_, err = m.patchStatus(ctx, p, corev1.PodStatus{Phase: corev1.PodFailed})
+	}
+	if err == nil {
+		err = m.cfg.API.Core.Pods(p.Namespace).Delete(ctx, p.Name, metav1.DeleteOptions{GracePeriodSeconds: new(int64), Preconditions: &metav1.Preconditions{UID: &p.UID}})
+	}
 	if err != nil {
 		return fmt.Errorf("cannot remove pod %s: %w", p.name(), err)
 	}

@@ -40,6 +40,18 @@ func podOfKind(t *testing.T, objects []render.Object, kind string) pod {
 	return all[i]
 }
 
+// A router that leaves a lost node must not tolerate that node as the place for its replacement.
+func TestARouterLeavesALostNodeOnlyForAnother(t *testing.T) {
+	for values, wantsToLeave := range map[string]bool{listed(innerHost): false, outside: true} {
+		tolerations := items(podOfKind(t, validChart(t, values), "Deployment").spec, "tolerations")
+		leaves := tolerations[0]["tolerationSeconds"] != nil
+		returns := slices.ContainsFunc(tolerations, func(m map[string]any) bool { return m["key"] == nil })
+		if leaves != wantsToLeave || leaves && returns {
+			t.Errorf("%s gives %v", values, tolerations)
+		}
+	}
+}
+
 func TestRouterTakesOverFromTheController(t *testing.T) {
 	objects := validChart(t, twoHosts+"nameSuffix: -b\nretiredPools: old\nephemeral: {pool: tank}\nmetrics: {enabled: true}\nrouterConfig: {logLevel: debug}")
 	hostPod := podOfKind(t, objects, "StatefulSet")

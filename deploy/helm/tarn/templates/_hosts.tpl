@@ -31,7 +31,8 @@ the other templates need only one form. The configuration files get only the lis
 {{- /* A user's router.enabled has one effect left: the label then selects the routers' nodes. */}}
 {{- if and $inCluster (not (or (get $values.router "enabled") $values.router.nodeNames)) }}
   {{- $_ := set $values.router "nodeNames" $inCluster }}
-  {{- $_ := set $values.router "tolerations" (concat $values.router.tolerations $values.controller.tolerations) }}
+  {{- /* The first match counts. A router that left a lost node after 30 seconds would be scheduled there again. */}}
+  {{- $_ := set $values.router "tolerations" (concat $values.controller.tolerations $values.router.tolerations) }}
 {{- end }}
 {{- $_ := set $values "pools" (values $own) }}
 {{- $_ := set $values.controller "enabled" (not (empty $inCluster)) }}
