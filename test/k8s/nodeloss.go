@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-func (c *cluster) lossStep(title string, args ...string) act {
-	return c.shellStep("nodeloss.sh", title, args...)
+func (c *cluster) lossStep(title string) act {
+	return c.shellStep("nodeloss.sh", title)
 }
 
 // outlivesWorker loses the worker in three ways. No step marks the Node, or touches a pod before the worker has returned.
