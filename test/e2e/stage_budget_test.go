@@ -22,7 +22,7 @@ func TestStageBudgets(t *testing.T) {
 	first.down()
 
 	watch := watchDaemon(t)
-	measure := func(what string, most int, l *testVolume) {
+	measure := func(what string, most, diskChildren int, l *testVolume) {
 		t.Helper()
 		what = "NodeStageVolume of " + what + " with " + l.kind.fsType
 		direct, _, log := during(t, watch, l.stage)
@@ -31,19 +31,19 @@ func TestStageBudgets(t *testing.T) {
 		if err := overBudget(what, direct, most); err != nil {
 			t.Error(err)
 		}
-		if n := len(diskReader.FindAllString(log, -1)); n != 1 {
-			t.Errorf("%s started tarn-diskio %d times, want once", what, n)
+		if n := len(diskReader.FindAllString(log, -1)); n != diskChildren {
+			t.Errorf("%s started tarn-diskio %d times, want %d", what, n, diskChildren)
 		}
 		l.unstage()
 	}
 	for _, k := range []kind{diskKind("ext4"), diskKind("xfs")} {
 		l := create(t, k, "stage-budget-"+k.word())
 		l.publish()
-		measure("a blank disk", 7, l)
-		measure("a formatted disk", 6, l)
+		measure("a blank disk", 9, 3, l) // two children write and remove the mark of an unfinished mkfs
+		measure("a formatted disk", 6, 1, l)
 		must[*csi.ControllerExpandVolumeResponse](t, "ControllerExpandVolume")(controllerV1().ControllerExpandVolume(deadline(t),
 			&csi.ControllerExpandVolumeRequest{VolumeId: l.id, CapacityRange: &csi.CapacityRange{RequiredBytes: 2 * k.sizeBytes}}))
-		measure("an expanded disk", 7, l)
+		measure("an expanded disk", 7, 1, l)
 		l.unpublish()
 		l.remove()
 	}
