@@ -60,9 +60,10 @@ func TestTopRefusesWrongFlags(t *testing.T) {
 }
 
 func TestTopMeasuresOnceOutsideATerminal(t *testing.T) {
-	for format, want := range map[string]string{"": "No volumes found.", "json": `"volumes": []`} {
+	for format, want := range map[string]string{"": "tarn: ", "json": `"volumes": []`} {
 		out, err := command(t, "top", "--interval", "0.1", "-o", format, "--pool", "p=absent/csi", "--address", "192.0.2.10", "--run-dir", t.TempDir()).CombinedOutput()
-		if err == nil || strings.Count(string(out), want) != 1 || !regexp.MustCompile("run `(zpool import absent|modprobe zfs)`").Match(out) {
+		if err == nil || strings.Count(string(out), want) != 1 || strings.Contains(string(out), "No volumes") ||
+			!regexp.MustCompile("run `(zpool import absent|modprobe zfs)`").Match(out) {
 			t.Errorf("%v: %s", err, out)
 		}
 	}
