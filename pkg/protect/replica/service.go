@@ -157,7 +157,8 @@ func (s *Service) Status() (list []report.Replica) {
 	return list
 }
 
-// Hurry starts a round of the pool as soon as no other runs. It returns the standby's address, or "" if there is none.
+// Hurry replicates a pool to its standby now, or right after the round that is in progress. It does not wait for that.
+// It returns the standby's address, or "" if the pool has no standby or is not active on this host.
 func (s *Service) Hurry(pool string) string {
 	for _, p := range s.pools {
 		if status := p.Status(); p.Name == pool && status.Role == report.RoleActive {
