@@ -71,7 +71,7 @@ func syncCommand() *cobra.Command {
 	return replicationCommand(&cobra.Command{
 		Use:     "sync POOL",
 		Short:   "Update the standby of a pool now",
-		Long:    "Run a round to the host that has standbyEvery, and wait for its end.",
+		Long:    "Replicate the pool to its standby host once, and wait until that is done.",
 		Example: "  tarn pool sync tank",
 	}, func(c *cobra.Command, socket, name string) error {
 		r, err := api.SyncPool.Call(c.Context(), socket, name, nil)

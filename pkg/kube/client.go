@@ -110,7 +110,7 @@ func New(config *rest.Config, namespace string) (c *Client, err error) {
 	config.UserAgent, config.QPS = "tarn/"+version.Version, -1 // the API server shares its capacity by itself
 	config.ContentType, config.AcceptContentTypes = runtime.ContentTypeJSON, runtime.ContentTypeProtobuf+", "+runtime.ContentTypeJSON
 	config.WarningHandler = rest.NoWarnings{}
-	if config.Proxy == nil { // HTTPS_PROXY is for backups
+	if config.Proxy == nil { // users set HTTPS_PROXY for restic, and that proxy may not reach the API server
 		config.Proxy = http.ProxyURL(nil)
 	}
 	c = &Client{Namespace: namespace, config: config}

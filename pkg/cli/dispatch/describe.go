@@ -25,7 +25,7 @@ type Description struct {
 	// Host and Volume are unset if the pool cannot be read.
 	Host   string      `json:"host,omitempty"`
 	Volume *api.Volume `json:"volume,omitempty"`
-	// Problems has those of the claim that only the cluster shows. Describe does not set it.
+	// Problems lists the claim's problems in Kubernetes, such as a lost node. The caller of Describe fills it in.
 	Problems []string `json:"problems,omitempty"`
 	// Standbys is set instead of Volume. It lists the other copies of the pool.
 	Standbys []Replica `json:"standbys,omitempty"`

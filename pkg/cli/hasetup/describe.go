@@ -13,7 +13,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/protect/ha"
 )
 
-var errNoPair = errors.New("this host has no failover in the list of hosts: follow \"Set up\" in docs/high-availability.md")
+var errNoPair = errors.New("this host's entry in the list of hosts lacks the setting failover: follow \"Set up\" in docs/high-availability.md")
 
 // descriptionSteps sets cfg and Cluster from the daemon's configuration, and returns any step that updates ha.File.
 func (s *setup) descriptionSteps() ([]step, error) {

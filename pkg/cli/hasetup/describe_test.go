@@ -17,7 +17,7 @@ hosts:
 func TestTheListDescribesThePair(t *testing.T) {
 	m := newMachine(t, "a")
 	m.description = ""
-	if _, err := m.setUp(); err == nil || !strings.Contains(err.Error(), "no failover in the list") {
+	if _, err := m.setUp(); err == nil || !strings.Contains(err.Error(), "lacks the setting failover") {
 		t.Errorf("a host without any description gets %v", err)
 	}
 	m.write(config.DefaultFile, listOfHosts)

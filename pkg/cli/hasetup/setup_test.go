@@ -357,7 +357,7 @@ func TestRefusalsChangeNothing(t *testing.T) {
 		{"would not move", func(m *machine) {
 			m.description += "pools: [{name: other, parent: other/csi, addresses: [192.0.2.10]}]"
 		}},
-		{"no failover in the list", func(m *machine) {
+		{"lacks the setting failover", func(m *machine) {
 			m.description = "pools: [{name: tank, parent: tank/csi, addresses: [192.0.2.10]}]"
 			m.write(ha.File, fakeha.Description)
 		}},

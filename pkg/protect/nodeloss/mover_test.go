@@ -213,6 +213,37 @@ func TestAnOutdatedCacheMovesNothing(t *testing.T) {
 	})
 }
 
+func TestANodeThatReturnsDuringAPassKeepsItsPods(t *testing.T) {
+	simulate(t, func(s *site) {
+		// The pass reads the Node only once, and this answer comes from before the return.
+		s.api.PrependReactor("get", "nodes", func(clienttesting.Action) (bool, runtime.Object, error) { return true, node(worker, false), nil })
+		var lost time.Time
+		s.duringAsk = func() {
+			if time.Since(lost) >= delay {
+				s.setNode(node(worker, true))
+				<-time.After(time.Second) // the simulated clock advances once the cache is current
+			}
+		}
+		s.start(delay)
+		lost = time.Now()
+		s.setNode(node(worker, false))
+		s.after(time.Hour)
+	})
+}
+
+func TestAClaimThatHasLeftTheNodeIsNotReported(t *testing.T) {
+	own, shared := claim{name: "shop/own", pv: "own", volumeID: "tank/own"}, claim{name: "shop/shared", pv: "shared", volumeID: "tank/shared", isShared: true}
+	web := pod{newPod("web", "ReplicaSet"), []claim{own, shared}}
+	web.DeletionTimestamp = new(metav1.Now())
+	s := scene{
+		node: worker, taint: lostTaint(node(worker, false)), hasRefuge: true,
+		pods: []pod{web, {newPod("shipper", "DaemonSet"), []claim{shared}}}, attachments: []attachment{{newAttachment(), shared}},
+	}
+	if got := s.waiting(); len(got) != 1 || got[0].Claim != shared.name {
+		t.Errorf("these claims wait: %+v", got)
+	}
+}
+
 func TestANodeGetsItsTimeAfterAnOutageOfTheAPIServer(t *testing.T) {
 	simulate(t, func(s *site) {
 		s.start(delay)

@@ -50,7 +50,8 @@ func (p pod) isForced() bool {
 	return p.isTerminating() && ptr.Deref(p.DeletionGracePeriodSeconds, 0) == 0
 }
 
-// hasEnded reports whether the pod needs no step. That is false between the two requests of Mover.release.
+// hasEnded reports whether the pod has finished, and Tarn can ignore it. A finished pod that is still terminating
+// does not count, because Mover.release sets the phase first and may have failed to delete it.
 func (p pod) hasEnded() bool {
 	return (p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed) && (!p.isTerminating() || p.isForced())
 }
@@ -61,8 +62,8 @@ func (p pod) isReplacedAtOnce() bool {
 	return owner != nil && owner.Kind == "ReplicaSet"
 }
 
-// followsLoss reports whether the pod was created for a node that was lost already.
-func (p pod) followsLoss(lost *corev1.Taint) bool {
+// wasCreatedAfter reports whether the pod is newer than its node's taint.
+func (p pod) wasCreatedAfter(lost *corev1.Taint) bool {
 	return lost.TimeAdded != nil && lost.TimeAdded.Before(&p.CreationTimestamp)
 }
 

@@ -20,7 +20,7 @@ type scene struct {
 	driver, node string
 	taint        *corev1.Taint
 	now          time.Time
-	// halt is set if Tarn only reports the attachments. pods is empty then.
+	// halt says why Tarn cannot act on this node at all. Tarn then only reports the attachments, and pods is empty.
 	halt hindrance
 	// hasRefuge is true if another node accepts pods.
 	hasRefuge   bool
@@ -80,7 +80,7 @@ func (s scene) hindersPod(p pod) (h hindrance) {
 		}
 		return h
 	}
-	if p.followsLoss(s.taint) && !p.isTerminating() { // its replacement would go there too, without end
+	if p.wasCreatedAfter(s.taint) && !p.isTerminating() { // each replacement would be scheduled to the lost node again
 		return hindrance{"pod " + p.name() + " was put on that node after its loss", "remove the nodeName or the toleration that allows this from its owner"}
 	}
 	for _, c := range p.claims {
@@ -101,7 +101,8 @@ func (s scene) hindersAttachment(a attachment) hindrance {
 	return h
 }
 
-// toEvict returns the pods whose deletion can begin. It omits those that would get no replacement.
+// toEvict returns the pods whose deletion can begin. It omits a pod that would stay terminating, unless its owner
+// replaces it anyway.
 func (s scene) toEvict() []pod {
 	return slices.DeleteFunc(slices.Clone(s.pods), func(p pod) bool {
 		return p.isTerminating() || s.hindersPod(p) != hindrance{} || !p.isReplacedAtOnce() && s.hindersMove(p) != hindrance{}

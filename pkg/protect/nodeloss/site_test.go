@@ -42,6 +42,8 @@ type site struct {
 	// access and hostErr are the host's answer, and unfit that of CheckFit.
 	access         report.NodeAccess
 	hostErr, unfit error
+	// duringAsk runs while the host is asked, unless it is nil. Set it before start.
+	duringAsk func()
 	// failing is a request that fails, such as "get nodes".
 	failing string
 	// steps lists the changes of pods and attachments.
@@ -145,6 +147,9 @@ func (s *site) start(after time.Duration) *Mover {
 	m, err := New(Config{
 		API: &kube.Client{Groups: groups, Watches: groups, Namespace: "tarn"}, Driver: driver, Delay: after, Events: true, Log: quiet.Logger(),
 		Ask: func(context.Context, string, string) (access report.NodeAccess, err error) {
+			if s.duringAsk != nil {
+				s.duringAsk()
+			}
 			s.change(func() { access, err = s.access, s.hostErr })
 			return access, err
 		},
