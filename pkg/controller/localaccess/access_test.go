@@ -188,3 +188,14 @@ func TestLocalOnlyHostServesOnlyItself(t *testing.T) {
 	_, err = h.Publish(t.Context(), r)
 	rig.WantKind(t, err, fault.Precondition, "published to node worker-a")
 }
+
+func TestNodeAccessReportsALocalMountUnderEachNodeName(t *testing.T) {
+	h := newHost(t)
+	v := h.create(volume.NFS)
+	h.MustPublish(rig.To(v, rig.NodeA))
+	for _, node := range []string{"worker-a", "renamed"} {
+		if got, err := h.Publisher().NodeAccess(t.Context(), v.ID, node); !got.IsLocal || err != nil {
+			t.Errorf("%s has %+v, %v", node, got, err)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/controller/publish"
 	"github.com/tarn-csi/tarn/pkg/controller/record"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 	"github.com/tarn-csi/tarn/pkg/volume"
 	"github.com/tarn-csi/tarn/test/inprocess/rig"
@@ -104,6 +105,33 @@ func TestIDsWaitForTheOtherHosts(t *testing.T) {
 	rig.Must(t, e.Unpublish(t.Context(), v.ID, rig.NodeA))
 	areUpgraded = false
 	wantID(true, "after a further host was listed")
+}
+
+func TestNodeAccessFollowsThePublications(t *testing.T) {
+	e := rig.NewMovableHost(t)
+	areUpgraded := false
+	e.Publisher().WaitForUpgrade(func() bool { return areUpgraded })
+	v := e.MustCreate(rig.Request("v", "iscsi"))
+	want := func(node string, want report.NodeAccess) {
+		t.Helper()
+		if got, err := e.Publisher().NodeAccess(t.Context(), v.ID, node); got != want || err != nil {
+			t.Errorf("%s has %+v, %v; want %+v", node, got, err, want)
+		}
+	}
+	e.MustPublish(rig.To(v, rig.NodeA))
+	want("worker-a", report.NodeAccess{IsPublished: true})
+	areUpgraded = true
+	want("worker-a", report.NodeAccess{IsPublished: true, ShutsOut: true})
+	want("worker-b", report.NodeAccess{ShutsOut: true})
+	rig.Must(t, e.Unpublish(t.Context(), v.ID, rig.NodeA))
+	want("worker-a", report.NodeAccess{ShutsOut: true})
+
+	// A host that cannot read the volume must not say that the access has ended.
+	e.MustPublish(rig.To(v, rig.NodeA))
+	rig.Must(t, e.DrainPool(true))
+	if got, err := e.Publisher().NodeAccess(t.Context(), v.ID, "worker-a"); err == nil {
+		t.Errorf("a drained pool answers %+v", got)
+	}
 }
 
 func TestOnlyTheDisksOwnPropertiesProveAnEnd(t *testing.T) {

@@ -131,6 +131,6 @@ type NodeAccess struct {
 	IsPublished bool `json:"published"`
 	// IsLocal is true if a pod on the host itself has the volume, whatever its node is called.
 	IsLocal bool `json:"local"`
-	// ShutsOut is true if a later publication to the node would refuse the writes of the present one.
+	// ShutsOut is true if the node's current mount stays locked out, even when the node gets the volume again later.
 	ShutsOut bool `json:"shutsOut"`
 }

@@ -28,7 +28,8 @@ func (e *Exporter) SquashesRootAt(ctx context.Context, dir string) (bool, error)
 	return squashes, err
 }
 
-// CheckAnonymousGroup returns an error if an export of the user makes clients pass a directory with another group than 65534.
+// CheckAnonymousGroup returns an error if an export covers the directory and squashes root to a group other than 65534.
+// Its clients could not enter that directory once it is closed.
 func (e *Exporter) CheckAnonymousGroup(dir string) error {
 	table, tableErr := e.table()
 	served, err := e.settings.recent().ExportPath(dir)

@@ -113,7 +113,7 @@ func (s Service) Exchange(ctx context.Context, c Confirmed, progress backup.Prog
 	return itemsOf(jobs), nil
 }
 
-// hurryStandbys starts a round of each pool, because a promotion before that would bring the former data back.
+// hurryStandbys replicates each pool at once. Until that ends, a promotion of its standby would undo the replacement.
 func (s Service) hurryStandbys(pairs []exchange.Pair) (warnings []string) {
 	seen := map[string]bool{}
 	for _, pair := range pairs {

@@ -23,7 +23,7 @@ type Manifest struct {
 	// Parent holds the properties that the volumes inherit.
 	Parent  map[string]string `json:"parent"`
 	Volumes []Volume          `json:"volumes"`
-	// NeedsIsolation is the result of record.NeedsIsolation. It is not in Parent, where version 0.6.0 would refuse it.
+	// NeedsIsolation is the result of record.NeedsIsolation. It has its own field, because version 0.6.0 refuses an unknown key in Parent.
 	NeedsIsolation bool `json:"needsIsolation,omitempty"`
 	// Notes holds the properties for record.IncomingDir: the lists of destroyed volumes, and the user properties of the
 	// parent.
