@@ -1,6 +1,7 @@
 package publish_test
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -128,6 +129,10 @@ func TestNodeAccessFollowsThePublications(t *testing.T) {
 
 	// A host that cannot read the volume must not say that the access has ended.
 	e.MustPublish(rig.To(v, rig.NodeA))
+	e.Pool.FailNth(1, errors.New("I/O error"))
+	if got, err := e.Publisher().NodeAccess(t.Context(), v.ID, "worker-a"); err == nil {
+		t.Errorf("a failed read gives %+v", got)
+	}
 	rig.Must(t, e.DrainPool(true))
 	if got, err := e.Publisher().NodeAccess(t.Context(), v.ID, "worker-a"); err == nil {
 		t.Errorf("a drained pool answers %+v", got)
