@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestThePackageRefusesAMachineWithoutTheList(t *testing.T) {
+func TestThePackageRefusesSettingsThatWouldStopTheDaemon(t *testing.T) {
 	const (
 		own, variables, shared = "etc/tarn/tarn.yaml", "etc/tarn/tarn.env", "var/lib/tarn/shared.yaml"
 		hostKey, standby       = "var/lib/tarn/certs/host/tls.key", "replication:\n  standby: {host: '192.0.2.11', interval: 1h}\n"
@@ -24,6 +24,7 @@ func TestThePackageRefusesAMachineWithoutTheList(t *testing.T) {
 		"the list from the start": {files: files{own: "hostName: a", shared: `sharedCertificates: "true"`}},
 		"a switched first host":   {files: files{own: standby + "hosts: [{pools: [{standbyEvery: 5m}]}]\r\nsharedCertificates: No\r\n", hostKey: ""}},
 		"a switched other host":   {files: files{own: standby, shared: "standbyEvery: 5m0s\nsharedCertificates: \"false\"", hostKey: ""}},
+		"ordinary ports":          {files: files{own: "pools: [{iscsiPort: 3260, nvmePort: 0}] # port: 03260"}},
 
 		"sidecars":               {files{"etc/tarn/cluster-token": ""}, "runs the CSI sidecars"},
 		"a host":                 {files{hostKey: ""}, "shared certificate in /var/lib/tarn/certs/host"},
@@ -35,6 +36,8 @@ func TestThePackageRefusesAMachineWithoutTheList(t *testing.T) {
 		"a flag":                 {files{variables: "TARN_ARGS=--directory-server 192.0.2.10"}, "has a flag or a variable"},
 		"a server in a variable": {files{variables: "TARN_DIRECTORY_SERVER=192.0.2.10"}, "has a flag or a variable"},
 		"a standby of its own":   {files{own: standby, shared: `sharedCertificates: "false"`}, "set standbyEvery"},
+		"an octal port":          {files{own: "pools: [{iscsiPort: 03260}]"}, "has a leading zero"},
+		"an octal flag":          {files{variables: "TARN_ARGS=--iscsi-port 03260"}, "has a leading zero"},
 	} {
 		root := t.TempDir()
 		for path, text := range c.files {
