@@ -37,7 +37,7 @@ run-on() {
   eventually kubectl get "${pods[@]}" >&2
   await condition=Ready "${pods[@]}"
   write-on "$1"
-  prints '^0 0 0$' kubectl get "${pods[@]}" -o jsonpath='{.items[*].status.containerStatuses[*].restartCount}'
+  prints '^0( 0)+$' kubectl get "${pods[@]}" -o jsonpath='{.items[*].status.containerStatuses[*].restartCount}'
 }
 stored() {
   case $1 in
