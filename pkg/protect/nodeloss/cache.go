@@ -95,11 +95,14 @@ func (m *Mover) cachedNode(name string) *corev1.Node {
 // hasReturned reports whether a lost node exists, and is no longer lost.
 func hasReturned(n *corev1.Node) bool { return n != nil && lostTaint(n) == nil }
 
-func (m *Mover) hasRefuge() bool {
-	return slices.ContainsFunc(m.nodes.GetStore().List(), func(o any) bool {
-		n := o.(*corev1.Node)
-		return readiness(n) == corev1.ConditionTrue && !n.Spec.Unschedulable
-	})
+// readyNodes returns the nodes that are ready and not cordoned.
+func (m *Mover) readyNodes() (list []*corev1.Node) {
+	for _, o := range m.nodes.GetStore().List() {
+		if n := o.(*corev1.Node); readiness(n) == corev1.ConditionTrue && !n.Spec.Unschedulable {
+			list = append(list, n)
+		}
+	}
+	return list
 }
 
 func (m *Mover) attachmentsOn(node string) (list []*storagev1.VolumeAttachment) {

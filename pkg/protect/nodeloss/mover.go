@@ -168,7 +168,7 @@ func (m *Mover) pass(ctx context.Context, l *loss) (time.Duration, error) {
 	m.mu.Unlock()
 	s, err := m.read(ctx, node, l.known)
 	if s.failure = cmp.Or(err, leaseErr, l.failure); err != nil {
-		s.pods, s.halt = nil, s.failed()
+		s.pods, s.unfinalized, s.halt = nil, nil, s.failed(err)
 	}
 	waiting := s.waiting()
 	m.mu.Lock()

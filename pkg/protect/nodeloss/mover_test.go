@@ -71,20 +71,29 @@ func TestNothingMovesWhileAConditionFails(t *testing.T) {
 }
 
 func TestAPodThatStaysKeepsASharedVolume(t *testing.T) {
-	// A StatefulSet would not replace its pod, so that pod gets no eviction.
-	for owner, steps := range map[string][]string{"ReplicaSet": {"mark", "evict"}, "StatefulSet": nil} {
-		simulate(t, func(s *site) {
-			s.must(s.api.Tracker().Update(podsResource, newPod("web", owner), "shop"))
-			s.add(newPod("shipper", "DaemonSet"))
-			m := s.start(delay)
-			s.setNode(node(worker, false))
-			s.after(time.Hour, steps...)
-			s.wantWaiting(m, "pod shop/shipper belongs to that node")
-			if events, err := s.api.CoreV1().Events("shop").List(s.Context(), metav1.ListOptions{}); err != nil || len(events.Items) != 2+len(steps)/2 {
-				s.Errorf("want an event on each pod, and one for an eviction: %v, %v", events, err)
-			}
-		})
-	}
+	simulate(t, func(s *site) {
+		s.add(newPod("shipper", "DaemonSet"))
+		m := s.start(delay)
+		s.setNode(node(worker, false))
+		s.after(time.Hour)
+		s.wantWaiting(m, "pod shop/shipper belongs to that node")
+		s.wantEvents("StaysOnLostNode", "StaysOnLostNode")
+	})
+}
+
+func TestAForcedPodFailsAndItsFinalizerIsReported(t *testing.T) {
+	simulate(t, func(s *site) {
+		p := newPod("web", "Job")
+		p.DeletionTimestamp, p.DeletionGracePeriodSeconds, p.Finalizers = new(metav1.Now()), new(int64), []string{"example.com/x"}
+		s.must(s.api.Tracker().Update(podsResource, p, "shop"))
+		m := s.start(delay)
+		s.setNode(node(worker, false))
+		s.after(time.Minute, "detach")
+		s.wantWaiting(m, "about to move")
+		s.revoke()
+		s.after(time.Hour, "fail", "release")
+		s.wantWaiting(m, "has the finalizers example.com/x")
+	})
 }
 
 func TestAReplacementOnTheLostNodeStays(t *testing.T) {
@@ -184,6 +193,7 @@ func TestAFailedDeletionKeepsTheVolume(t *testing.T) {
 		s.setNode(node(worker, false))
 		s.after(delay+waitingInterval+time.Second, "mark", "mark")
 		s.wantWaiting(m, "a step has failed (cannot delete pod shop/web")
+		s.wantEvents("StaysOnLostNode")
 		s.change(func() { s.failing = "" })
 		s.after(waitingInterval+time.Second, "mark", "evict", "detach")
 	})
@@ -229,19 +239,6 @@ func TestANodeThatReturnsDuringAPassKeepsItsPods(t *testing.T) {
 		s.setNode(node(worker, false))
 		s.after(time.Hour)
 	})
-}
-
-func TestAClaimThatHasLeftTheNodeIsNotReported(t *testing.T) {
-	own, shared := claim{name: "shop/own", pv: "own", volumeID: "tank/own"}, claim{name: "shop/shared", pv: "shared", volumeID: "tank/shared", isShared: true}
-	web := pod{newPod("web", "ReplicaSet"), []claim{own, shared}}
-	web.DeletionTimestamp = new(metav1.Now())
-	s := scene{
-		node: worker, taint: lostTaint(node(worker, false)), hasRefuge: true,
-		pods: []pod{web, {newPod("shipper", "DaemonSet"), []claim{shared}}}, attachments: []attachment{{newAttachment(), shared}},
-	}
-	if got := s.waiting(); len(got) != 1 || got[0].Claim != shared.name {
-		t.Errorf("these claims wait: %+v", got)
-	}
 }
 
 func TestANodeGetsItsTimeAfterAnOutageOfTheAPIServer(t *testing.T) {

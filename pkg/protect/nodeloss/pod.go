@@ -50,7 +50,7 @@ func (p pod) isForced() bool {
 	return p.isTerminating() && ptr.Deref(p.DeletionGracePeriodSeconds, 0) == 0
 }
 
-// hasEnded reports whether the pod has finished, and Tarn can ignore it. A finished pod that is still terminating
+// hasEnded reports whether the pod has finished, and needs no further step. A finished pod that is still terminating
 // does not count, because Mover.release sets the phase first and may have failed to delete it.
 func (p pod) hasEnded() bool {
 	return (p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed) && (!p.isTerminating() || p.isForced())
@@ -79,8 +79,17 @@ func (p pod) ourClaims() []claim {
 	return slices.DeleteFunc(slices.Clone(p.claims), func(c claim) bool { return !c.isOurs() })
 }
 
-func (p pod) uses(pv string) bool {
-	return slices.ContainsFunc(p.claims, func(c claim) bool { return c.pv == pv })
+// uses reports whether the pod needs an attachment. Several PersistentVolumes can name one volume, and then share its
+// attachment. A claim that is missing is recognized by its name.
+func (p pod) uses(a attachment) bool {
+	return slices.ContainsFunc(p.claims, func(c claim) bool { return c.volumeID == a.volumeID || c.pv == "" && c.name == a.name })
+}
+
+// isAcceptedBy reports whether the pod tolerates each taint of a node that would keep it away.
+func (p pod) isAcceptedBy(n *corev1.Node) bool {
+	return !slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool {
+		return t.Effect != corev1.TaintEffectPreferNoSchedule && p.toleration(&t) == nil
+	})
 }
 
 // belongsToNode reports whether the pod can run on no other node.
@@ -124,8 +133,11 @@ func (p pod) whyVolumesStay(driver string) string {
 	if i := slices.IndexFunc(p.claims, func(c claim) bool { return !c.isOurs() }); i >= 0 {
 		return "has the claim " + p.claims[i].name + ", which Tarn cannot take from the node"
 	}
-	if !slices.ContainsFunc(p.claims, func(c claim) bool { return !c.endsWithPod }) {
-		return "has no claim that outlives it"
+	if i := slices.IndexFunc(p.claims, func(c claim) bool { return c.endsWithPod }); i >= 0 {
+		return "owns the claim " + p.claims[i].name + ", which Kubernetes would delete with it"
+	}
+	if len(p.claims) == 0 {
+		return "has no claim"
 	}
 	return ""
 }

@@ -43,8 +43,8 @@ func TestWhichPodsStay(t *testing.T) {
 		{manifest: "spec: {volumes: [{name: e, csi: {driver: secrets-store, readOnly: true}}]}"},
 		{manifest: "spec: {volumes: [{name: nas, iscsi: {}}]}", want: "volume nas"},
 		{claims: []claim{ours, foreign}, want: "claim shop/other"},
-		{claims: []claim{}, want: "no claim that outlives"},
-		{claims: []claim{{volumeID: "tank/a", endsWithPod: true}}, want: "no claim that outlives"},
+		{claims: []claim{}, want: "has no claim"},
+		{claims: []claim{ours, {name: "shop/scratch", volumeID: "tank/b", endsWithPod: true}}, want: "owns the claim shop/scratch"},
 		{manifest: fmt.Sprintf(unreachable, "tolerationSeconds: 300")},
 		{manifest: fmt.Sprintf(unreachable, "effect: NoSchedule")},
 		{manifest: fmt.Sprintf(unreachable, "tolerationSeconds: 599")}, // that time has passed

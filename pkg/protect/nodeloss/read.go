@@ -25,7 +25,7 @@ type bindings map[types.UID][]claim
 
 // read returns the scene of a lost node.
 func (m *Mover) read(ctx context.Context, node *corev1.Node, known bindings) (scene, error) {
-	s := scene{driver: m.cfg.Driver, node: node.Name, taint: lostTaint(node), now: time.Now(), hasRefuge: m.hasRefuge()}
+	s := scene{driver: m.cfg.Driver, node: node.Name, taint: lostTaint(node), now: time.Now(), readyNodes: m.readyNodes()}
 	if m.cfg.Delay == 0 {
 		s.halt = hindrance{"automatic moves are off", s.taintRemedy()}
 	} else if s.taint == nil {
@@ -52,8 +52,12 @@ func (m *Mover) read(ctx context.Context, node *corev1.Node, known bindings) (sc
 		return s, err
 	}
 	for _, p := range pods {
-		if (pod{Pod: p}).hasEnded() {
-			continue
+		list := &s.pods
+		if p := (pod{Pod: p}); p.hasEnded() {
+			if !p.isForced() || p.isReplacedAtOnce() {
+				continue
+			}
+			list = &s.unfinalized
 		}
 		if claims, isKnown := known[p.UID]; !isKnown || slices.ContainsFunc(claims, func(c claim) bool { return c.pv == "" }) {
 			if claims, err = m.readClaims(ctx, p); err != nil {
@@ -61,9 +65,10 @@ func (m *Mover) read(ctx context.Context, node *corev1.Node, known bindings) (sc
 			}
 			known[p.UID] = claims
 		}
-		s.pods = append(s.pods, pod{p, known[p.UID]})
+		*list = append(*list, pod{p, known[p.UID]})
 	}
 	s.answers = m.askHosts(ctx, s)
+	s.held = s.findHeld()
 	return s, nil
 }
 

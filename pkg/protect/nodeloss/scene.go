@@ -21,15 +21,17 @@ type scene struct {
 	taint        *corev1.Taint
 	now          time.Time
 	// halt says why Tarn cannot act on this node at all. Tarn then only reports the attachments, and pods is empty.
-	halt hindrance
-	// hasRefuge is true if another node accepts pods.
-	hasRefuge   bool
-	pods        []pod
-	attachments []attachment
+	halt       hindrance
+	readyNodes []*corev1.Node
+	// pods have not ended. unfinalized have, but their finalizers keep their owners from replacing them.
+	pods, unfinalized []pod
+	attachments       []attachment
 	// failure is an error of this pass, of the election, or of the steps of the last pass.
 	failure error
 	// answers has an entry for each volume of the pods and the attachments, by its ID.
 	answers map[string]answer
+	// held is the result of findHeld.
+	held map[string]hindrance
 }
 
 type attachment struct {
@@ -53,8 +55,8 @@ func (s scene) taintRemedy() string {
 	return "once that machine is off, run `kubectl taint node " + s.node + " " + outOfService.ToString() + "`"
 }
 
-func (s scene) failed() hindrance {
-	return hindrance{fmt.Sprintf("a step has failed (%v)", s.failure), "remove that cause, or " + s.taintRemedy()}
+func (s scene) failed(err error) hindrance {
+	return hindrance{fmt.Sprintf("a step has failed (%v)", err), "remove that cause, or " + s.taintRemedy()}
 }
 
 // hindersVolume returns what keeps Tarn from taking a volume from the node.
@@ -66,13 +68,13 @@ func (s scene) hindersVolume(c claim) hindrance {
 		return hindrance{c.name + " is mounted on the storage host itself", "repair the kubelet of that host"}
 	case !a.ShutsOut:
 		return hindrance{"the host of " + c.name + " could not shut the node out when it returns", "upgrade all hosts, or " + s.taintRemedy()}
-	case !s.hasRefuge:
+	case len(s.readyNodes) == 0:
 		return hindrance{"no other node is ready for pods", "repair or uncordon a node"}
 	}
 	return hindrance{}
 }
 
-// hindersPod returns what keeps Tarn from deleting a pod.
+// hindersPod returns what keeps Tarn from deleting a pod, apart from other pods.
 func (s scene) hindersPod(p pod) (h hindrance) {
 	if why := p.whyStays(s.driver, s.taint, s.now); why != "" {
 		if h = (hindrance{"pod " + p.name() + " " + why, s.taintRemedy()}); p.toleration(outOfService) != nil {
@@ -86,34 +88,63 @@ func (s scene) hindersPod(p pod) (h hindrance) {
 	for _, c := range p.claims {
 		h = cmp.Or(h, s.hindersVolume(c))
 	}
+	if !p.isTerminating() && !slices.ContainsFunc(s.readyNodes, p.isAcceptedBy) {
+		h = cmp.Or(h, hindrance{"each ready node has a taint that pod " + p.name() + " does not tolerate", "repair or add a node"})
+	}
 	return h
 }
 
-// hindersAttachment returns what keeps Tarn from deleting an attachment, once its pods are terminating.
-func (s scene) hindersAttachment(a attachment) hindrance {
-	h := s.hindersVolume(a.claim)
-	for _, p := range s.pods {
-		isUnknown := func(c claim) bool { return c.name == a.name && c.pv == "" }
-		if p.uses(a.pv) || slices.ContainsFunc(p.claims, isUnknown) {
-			h = cmp.Or(h, s.hindersPod(p))
+// findHeld returns the volumes that a pod keeps on the node, by their IDs. A pod that stays keeps all its volumes, and
+// those can keep further pods.
+func (s scene) findHeld() map[string]hindrance {
+	s.held = map[string]hindrance{}
+	for known := -1; known < len(s.held); {
+		known = len(s.held)
+		for _, p := range s.pods {
+			h := s.hindersEviction(p)
+			if h == (hindrance{}) {
+				continue
+			}
+			for _, c := range p.ourClaims() {
+				s.held[c.volumeID] = cmp.Or(s.held[c.volumeID], h)
+			}
+			for _, a := range s.attachments {
+				if p.uses(a) {
+					s.held[a.volumeID] = cmp.Or(s.held[a.volumeID], h)
+				}
+			}
+		}
+	}
+	return s.held
+}
+
+// hindersEviction returns why no replacement of a pod could run if Tarn deleted it. A ReplicaSet does not wait for the old
+// pod, so its new one can use a shared volume that the node keeps too.
+func (s scene) hindersEviction(p pod) hindrance {
+	h := s.hindersPod(p)
+	for _, c := range p.ourClaims() {
+		if !p.isReplacedAtOnce() || !c.isShared {
+			h = cmp.Or(h, s.held[c.volumeID])
 		}
 	}
 	return h
 }
 
-// toEvict returns the pods whose deletion can begin. It omits a pod that would stay terminating, unless its owner
-// replaces it anyway.
+// hindersAttachment returns what keeps Tarn from deleting an attachment, once its pods are terminating.
+func (s scene) hindersAttachment(a attachment) hindrance {
+	return cmp.Or(s.hindersVolume(a.claim), s.held[a.volumeID])
+}
+
+// toEvict returns the pods whose deletion can begin.
 func (s scene) toEvict() []pod {
-	return slices.DeleteFunc(slices.Clone(s.pods), func(p pod) bool {
-		return p.isTerminating() || s.hindersPod(p) != hindrance{} || !p.isReplacedAtOnce() && s.hindersMove(p) != hindrance{}
-	})
+	return slices.DeleteFunc(slices.Clone(s.pods), func(p pod) bool { return p.isTerminating() || s.hindersEviction(p) != hindrance{} })
 }
 
 // toDetach returns the attachments that only terminating pods use, or none. A pod that was not terminating would keep
 // running without its volume if the node returned.
 func (s scene) toDetach() []attachment {
 	return slices.DeleteFunc(slices.Clone(s.attachments), func(a attachment) bool {
-		isNeeded := slices.ContainsFunc(s.pods, func(p pod) bool { return p.uses(a.pv) && !p.isTerminating() })
+		isNeeded := slices.ContainsFunc(s.usersOf(a), func(p pod) bool { return !p.isTerminating() })
 		return a.DeletionTimestamp != nil || isNeeded || s.hindersAttachment(a) != hindrance{}
 	})
 }
@@ -121,8 +152,17 @@ func (s scene) toDetach() []attachment {
 // toRelease returns the terminating pods whose volumes the hosts have all revoked.
 func (s scene) toRelease() []pod {
 	return slices.DeleteFunc(slices.Clone(s.pods), func(p pod) bool {
-		return !p.isTerminating() || p.isForced() || s.hindersPod(p) != hindrance{} || slices.ContainsFunc(p.claims, s.isGranted)
+		return !p.isTerminating() || s.hindersPod(p) != hindrance{} || slices.ContainsFunc(p.claims, s.isGranted)
 	})
+}
+
+func (s scene) usersOf(a attachment) (list []pod) {
+	for _, p := range s.pods {
+		if p.uses(a) {
+			list = append(list, p)
+		}
+	}
+	return list
 }
 
 func (s scene) isGranted(c claim) bool {
@@ -131,7 +171,7 @@ func (s scene) isGranted(c claim) bool {
 }
 
 func (s scene) attachmentOf(c claim) (attachment, bool) {
-	if i := slices.IndexFunc(s.attachments, func(a attachment) bool { return a.pv == c.pv }); i >= 0 {
+	if i := slices.IndexFunc(s.attachments, func(a attachment) bool { return a.volumeID == c.volumeID }); i >= 0 {
 		return s.attachments[i], true
 	}
 	return attachment{}, false
@@ -139,16 +179,13 @@ func (s scene) attachmentOf(c claim) (attachment, bool) {
 
 // hindersMove returns what keeps any step of a pod's move from ending.
 func (s scene) hindersMove(p pod) hindrance {
-	h := s.hindersPod(p)
+	h := s.hindersEviction(p)
 	for _, c := range p.ourClaims() {
 		if a, isAttached := s.attachmentOf(c); isAttached {
 			h = cmp.Or(h, s.hindersAttachment(a), detachFailure(a))
 		} else if p.isTerminating() && s.isGranted(c) {
 			h = cmp.Or(h, hindrance{c.name + " is still published, although its VolumeAttachment is gone", "run `tarn unpublish " + c.volumeID + " " + s.node + "` on its host"})
 		}
-	}
-	if p.isForced() && len(p.Finalizers) > 0 {
-		h = cmp.Or(h, hindrance{"pod " + p.name() + " has the finalizers " + strings.Join(p.Finalizers, ", "), "repair the controller that removes them"})
 	}
 	return h
 }
@@ -165,22 +202,28 @@ func (s scene) waiting() (list []status.WaitingClaim) {
 	found := map[string]hindrance{}
 	for _, p := range s.pods {
 		for _, c := range p.ourClaims() {
-			hasLeft := p.isTerminating() && !s.isGranted(c) && slices.ContainsFunc(p.claims, s.isGranted)
+			hasLeft := p.isReplacedAtOnce() && p.isTerminating() && !s.isGranted(c) && slices.ContainsFunc(p.claims, s.isGranted)
 			if !hasLeft && (!p.belongsToNode() || !c.isShared) {
 				found[c.name] = cmp.Or(found[c.name], s.hindersMove(p))
 			}
 		}
 	}
+	for _, p := range s.unfinalized {
+		for _, c := range p.ourClaims() {
+			found[c.name] = hindrance{"pod " + p.name() + " has the finalizers " + strings.Join(p.Finalizers, ", "), "repair the controller that removes them"}
+		}
+	}
 	for _, a := range s.attachments {
 		if s.halt != (hindrance{}) {
 			found[a.name] = s.halt
-		} else if !slices.ContainsFunc(s.pods, func(p pod) bool { return p.uses(a.pv) }) {
+		} else if len(s.usersOf(a)) == 0 {
 			found[a.name] = cmp.Or(s.hindersAttachment(a), detachFailure(a))
 		}
 	}
-	otherwise := hindrance{"Tarn is about to move it", "wait two minutes"}
+	// Only the leader knows whether a step has failed.
+	otherwise := hindrance{"Tarn is about to move it", "wait two minutes, and then read the events of its pod"}
 	if s.failure != nil {
-		otherwise = s.failed()
+		otherwise = s.failed(s.failure)
 	}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		h := cmp.Or(found[name], otherwise)

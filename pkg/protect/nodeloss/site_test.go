@@ -133,8 +133,9 @@ func (s *site) react(a clienttesting.Action) (bool, runtime.Object, error) {
 	case *grace > 0:
 		s.steps = append(s.steps, "evict")
 	default:
-		s.steps = append(s.steps, "release")
-		return false, nil, nil
+		if s.steps = append(s.steps, "release"); len(meta.GetFinalizers()) == 0 {
+			return false, nil, nil
+		}
 	}
 	meta.SetDeletionTimestamp(new(metav1.Now()))
 	meta.SetDeletionGracePeriodSeconds(grace)
@@ -190,5 +191,14 @@ func (s *site) wantWaiting(m *Mover, text string) {
 	got := m.Waiting()
 	if len(got) != min(len(text), 1) || text != "" && (got[0].Claim != "shop/data" || !strings.Contains(got[0].Why+": "+got[0].Remedy, text)) {
 		s.Errorf("these claims wait: %+v, want %q", got, text)
+	}
+}
+
+func (s *site) wantEvents(want ...string) {
+	s.Helper()
+	events, err := s.api.CoreV1().Events("shop").List(s.Context(), metav1.ListOptions{})
+	s.must(err)
+	if !slices.EqualFunc(events.Items, want, func(e corev1.Event, reason string) bool { return e.Reason == reason }) {
+		s.Errorf("the events are %v, want %q", events.Items, want)
 	}
 }

@@ -28,11 +28,8 @@ const (
 func (m *Mover) act(ctx context.Context, s scene) error {
 	evictions, detachments, releases := s.toEvict(), s.toDetach(), s.toRelease()
 	for _, p := range s.pods {
-		h := s.hindersMove(p)
-		key := string(p.UID) + h.remedy // the text of a host's error can differ in each pass
-		if _, wasTold := m.told.Get(key); h.why != "" && len(p.ourClaims()) > 0 && !wasTold {
-			m.told.Add(key, nil, eventLifetime)
-			m.tell(ctx, p, ReasonStays, fmt.Sprintf("node %s is lost, but %s: %s", s.node, h.why, h.remedy))
+		if h := s.hindersMove(p); h.why != "" && len(p.ourClaims()) > 0 {
+			m.tellOnce(ctx, s, p, h)
 		}
 	}
 	if len(evictions)+len(detachments)+len(releases) == 0 {
@@ -44,20 +41,26 @@ func (m *Mover) act(ctx context.Context, s scene) error {
 		return err
 	}
 	var errs []error
-	step := func(do func() error) {
-		if !hasReturned(m.cachedNode(s.node)) { // a node can return during a long pass
-			// The next pass reads an object that has changed or is gone.
-			errs = append(errs, kube.IgnoreStatus(do(), http.StatusNotFound, http.StatusConflict))
+	step := func(do func() error, waiting ...pod) {
+		if hasReturned(m.cachedNode(s.node)) { // a node can return during a long pass
+			return
+		}
+		// The next pass reads an object that has changed or is gone.
+		if err := kube.IgnoreStatus(do(), http.StatusNotFound, http.StatusConflict); err != nil {
+			errs = append(errs, err)
+			for _, p := range waiting {
+				m.tellOnce(ctx, s, p, s.failed(err))
+			}
 		}
 	}
 	for _, p := range evictions {
-		step(func() error { return m.evict(ctx, s, p) })
+		step(func() error { return m.evict(ctx, s, p) }, p)
 	}
 	for _, a := range detachments {
-		step(func() error { return m.detach(ctx, s, a) })
+		step(func() error { return m.detach(ctx, s, a) }, s.usersOf(a)...)
 	}
 	for _, p := range releases {
-		step(func() error { return m.release(ctx, s, p) })
+		step(func() error { return m.release(ctx, s, p) }, p)
 	}
 	return cmp.Or(errs...)
 }
@@ -97,10 +100,8 @@ func (m *Mover) detach(ctx context.Context, s scene, a attachment) error {
 		return fmt.Errorf("cannot delete the attachment of claim %s: %w", a.name, err)
 	}
 	m.cfg.Log.WithField("node", s.node).WithField("claim", a.name).Info("detaching a volume from a lost node")
-	for _, p := range s.pods {
-		if p.uses(a.pv) {
-			m.tell(ctx, p, ReasonDetaching, fmt.Sprintf("the storage host revokes the access of node %s to claim %s", s.node, a.name))
-		}
+	for _, p := range s.usersOf(a) {
+		m.tell(ctx, p, ReasonDetaching, fmt.Sprintf("the storage host revokes the access of node %s to claim %s", s.node, a.name))
 	}
 	return nil
 }
@@ -131,6 +132,15 @@ func (m *Mover) release(ctx context.Context, s scene, p pod) error {
 // attachmentName is getAttachmentName of Kubernetes (pkg/volume/csi/csi_attacher.go).
 func attachmentName(volumeID, driver, node string) string {
 	return fmt.Sprintf("csi-%x", sha256.Sum256([]byte(volumeID+driver+node)))
+}
+
+// tellOnce reports why a pod stays, unless an earlier event does.
+func (m *Mover) tellOnce(ctx context.Context, s scene, p pod, h hindrance) {
+	key := string(p.UID) + h.remedy // the text of an error can differ in each pass
+	if _, wasTold := m.told.Get(key); !wasTold {
+		m.told.Add(key, nil, eventLifetime)
+		m.tell(ctx, p, ReasonStays, fmt.Sprintf("node %s is lost, but %s: %s", s.node, h.why, h.remedy))
+	}
 }
 
 // tell logs a step, and makes it an event of the pod. A namespace that refuses events must not stop a move.
