@@ -89,10 +89,11 @@ SCRIPT
   kubectl -n tarn get secret tarn-controller-token -o yaml | ssh storage-2 tarn join https://10.99.0.1:443 >&2
 }
 
+# After the refusal, dpkg runs the released package's postinst, which restarts its own daemon.
 the-new-package-is-refused() {
-  daemon=$(ssh storage-2 systemctl show --value -p MainPID tarn)
   not ssh storage-2 apt install -y /root/tarn.deb </dev/null >refusal.txt 2>&1
-  prints "^$daemon$" ssh storage-2 systemctl show --value -p MainPID tarn
+  ssh storage-2 systemctl is-active tarn >&2
+  prints 0.6.0 ssh storage-2 tarn version
   grep -o 'this host runs the CSI sidecars itself' refusal.txt
 }
 
