@@ -109,6 +109,9 @@ func (c *cluster) copyRootDisk(ctx context.Context) (string, error) {
 		if err == nil {
 			_, err = c.output(ctx, "cp", "--sparse=always", filepath.Join(strings.TrimSpace(dir), "root.ext4"), c.rootDisk(node))
 		}
+		if err == nil { // the image has no journal, so a power loss would corrupt it
+			_, err = c.output(ctx, "tune2fs", "-j", c.rootDisk(node))
+		}
 	}
 	return "", err
 }

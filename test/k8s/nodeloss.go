@@ -33,13 +33,13 @@ func (c *cluster) outlivesWorker(ctx context.Context) error {
 			{"the worker joins", c.joinLate},
 			c.lossStep("the databases start on the worker"),
 		},
-		survives(signal("the worker freezes", syscall.SIGSTOP), signal("it thaws", syscall.SIGCONT)),
-		survives(c.lossStep("cut the worker off"), c.lossStep("connect it again")),
 		survives(
 			act{"the worker loses power", func(ctx context.Context) (string, error) {
 				return "", errors.Join(c.killMachine(ctx, lateNode), c.end(ctx, lateNode))
 			}},
 			act{"it boots", func(ctx context.Context) (string, error) { return c.startNode(ctx, lateNode) }}),
+		survives(signal("the worker freezes", syscall.SIGSTOP), signal("it thaws", syscall.SIGCONT)),
+		survives(c.lossStep("cut the worker off"), c.lossStep("connect it again")),
 		[]act{c.lossStep("the filesystem is intact"), {"nothing was forbidden", c.checkPods}},
 	)...)
 	if err != nil {
