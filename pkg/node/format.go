@@ -2,8 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
-	"os/exec"
 	"time"
 
 	"github.com/tarn-csi/tarn/pkg/base/op"
@@ -105,14 +103,14 @@ func (stage *stageOp) isMarked(c mount.Content) bool {
 }
 
 func (s *Service) format(ctx context.Context, stage *stageOp, device string, probed mount.Content, overwrite bool) error {
+	// Even a mark that is removed again takes a block, so the host would take a blank disk for a written one.
+	if err := s.filesystems.RequireMkfs(stage.FSType); err != nil {
+		return err
+	}
 	if err := s.filesystems.Mark(ctx, device, stage.Target.Serial); err != nil {
 		return err
 	}
 	if err := s.filesystems.Format(ctx, device, stage.FSType, probed, overwrite); err != nil {
-		if errors.Is(err, exec.ErrNotFound) && !overwrite {
-			// The disk is still blank. Its mark would count as unknown data after an expansion.
-			return errors.Join(err, s.filesystems.Unmark(ctx, device, stage.Target.Serial))
-		}
 		return err
 	}
 	stage.formatted = true

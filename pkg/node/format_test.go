@@ -323,7 +323,7 @@ func TestAFormatThatDidNothingIsForgotten(t *testing.T) {
 	e.wantClean()
 }
 
-func TestAMissingMkfsLeavesNoNewMark(t *testing.T) {
+func TestAMissingMkfsWritesNothing(t *testing.T) {
 	for _, content := range []string{"", fakenode.UnknownData} {
 		e := newEnv(t)
 		v := e.disk("pvc-1", xfs())
@@ -332,8 +332,8 @@ func TestAMissingMkfsLeavesNoNewMark(t *testing.T) {
 		}
 		want := v.lun.Mark
 		wantKind(t, e.stage(v.stageRequest()), fault.Unavailable, "not found")
-		if v.lun.Mark != want {
-			t.Errorf("a disk with %q has the mark %q, want %q", content, v.lun.Mark, want)
+		if v.lun.Mark != want || e.count("mark") != 0 {
+			t.Errorf("a disk with %q has the mark %q after %d writes, want %q after none", content, v.lun.Mark, e.count("mark"), want)
 		}
 	}
 }

@@ -56,6 +56,8 @@ type Filesystems interface {
 	// Format creates a filesystem on a device that Probe has just found blank. If overwrite is
 	// true, the device does not have to be blank. Callers use this to repeat an interrupted format.
 	Format(ctx context.Context, device, fsType string, probed mount.Content, overwrite bool) error
+	// RequireMkfs fails if the node lacks the program that Format needs.
+	RequireMkfs(fsType string) error
 	// Mark records on a device that mkfs is about to begin. Probe returns the serial until Unmark is called.
 	Mark(ctx context.Context, device, serial string) error
 	// Unmark removes the mark with this serial, if the device has it.

@@ -151,7 +151,7 @@ func (s *Service) attachBlock(ctx context.Context, stage *stageOp, wasStaged boo
 
 func (s *Service) stageMount(ctx context.Context, stage *stageOp) error {
 	if stage.needsIsolation && stage.isolationGap != nil {
-		return fault.New(fault.Precondition, "cannot mount volume %s, because any pod of this node could then read and write it: %v", stage.VolumeID, stage.isolationGap)
+		return fault.New(fault.Precondition, "cannot mount volume %s, because any pod of this node can read and write it while it is attached here: %v", stage.VolumeID, stage.isolationGap)
 	}
 	if err := s.attachAndMount(ctx, stage); err != nil {
 		return s.rollBackStage(ctx, stage, err)

@@ -11,6 +11,14 @@ import (
 	"github.com/tarn-csi/tarn/pkg/base/run"
 )
 
+// RequireMkfs returns fault.Unavailable if the node lacks the mkfs of a filesystem type.
+func (*Filesystems) RequireMkfs(fsType string) error {
+	if tool := "mkfs." + fsType; !isInstalled(tool) {
+		return fault.New(fault.Unavailable, "cannot format the disk: %w", run.MissingError(tool))
+	}
+	return nil
+}
+
 // Format creates an ext4, ext3 or xfs filesystem on the whole device.
 //
 // The caller passes the content that Probe has just found on the device. Format refuses any

@@ -2,10 +2,8 @@ package mount
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -32,7 +30,7 @@ type Content struct {
 	Description string
 	// Geometry is the size of an ext or XFS filesystem. It is zero for other content.
 	Geometry Geometry
-	// Mark is the serial that Mark has written to the device, or "".
+	// Mark is the serial that Mark has written to the device, or "". It is also empty beside a signature that is not a filesystem's.
 	Mark string
 }
 
@@ -90,6 +88,7 @@ func (c Content) withSample(sample *diskio.Sample, sizeBytes int64) Content {
 			c.Geometry = g
 		}
 	case c.Description != "":
+		return c // no mkfs writes a partition table or another signature, so a mark beside one is outdated
 	case !sample.NonZero:
 		c = Content{Blank: true, Description: "nothing"}
 	default:
@@ -196,8 +195,6 @@ func (f *Filesystems) blkid(ctx context.Context, device string) (Content, error)
 		return Content{}, nil
 	case run.ExitCode(err) == 8:
 		return Content{Description: "several conflicting signatures"}, nil
-	case errors.Is(err, exec.ErrNotFound):
-		return Content{}, fault.New(fault.Unavailable, "cannot probe %s: %w", device, err)
 	default:
 		return Content{}, fault.New(fault.Unavailable, "cannot probe %s: %w", device, err)
 	}

@@ -58,6 +58,16 @@ func (n *Node) Probe(ctx context.Context, device string) (mount.Content, error) 
 	}, nil
 }
 
+// RequireMkfs implements node.Filesystems.
+func (n *Node) RequireMkfs(string) error {
+	n.Mu.Lock()
+	defer n.Mu.Unlock()
+	if n.LacksMkfs {
+		return fault.New(fault.Unavailable, "cannot format the disk: %w", exec.ErrNotFound)
+	}
+	return nil
+}
+
 // Mark implements node.Filesystems.
 func (n *Node) Mark(ctx context.Context, device, serial string) error {
 	return n.setMark(ctx, "mark", device, func(string) string { return serial })
@@ -101,9 +111,6 @@ func (n *Node) Format(ctx context.Context, device, fsType string, probed mount.C
 	d, err := n.readableDisk(device)
 	if err != nil {
 		return err
-	}
-	if n.LacksMkfs {
-		return fault.New(fault.Unavailable, "cannot format %s: %w", device, exec.ErrNotFound)
 	}
 	begun := false
 	err = n.Effect("mkfs", func() error {
