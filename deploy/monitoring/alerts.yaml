@@ -160,6 +160,13 @@ groups:
         annotations:
           summary: Unused volumes with relock are still unlocked on {{ or $labels.storage_host $labels.instance }}
           description: Their KMS is unavailable, so do not reboot the host. Run `tarn keys status` for the cause. Tarn locks the volumes when the KMS returns.
+      - alert: TarnParentOpen
+        expr: tarn_problems{reason="ParentOpen"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The users of {{ or $labels.storage_host $labels.instance }} can enter its volumes
+          description: Tarn cannot close the directory of a pool's parent. Run `tarn status` there for the cause.
       - alert: TarnLocalVolumeNearlyFull
         expr: tarn_problems{reason="LocalVolumeNearlyFull"} > 0
         for: 5m

@@ -94,6 +94,7 @@ const (
 	CopyDamaged        Reason = "CopyDamaged"
 	CopiesNotVerified  Reason = "CopiesNotVerified"
 	PoolAtRisk         Reason = "PoolAtRisk"
+	ParentOpen         Reason = "ParentOpen"
 )
 
 // The reasons about nodes and routers.
@@ -136,6 +137,7 @@ var reasons = map[Reason]struct {
 	MasterKeyRefused:      {Critical, ""},
 	KeyServiceUnavailable: {Critical, ""},
 	KMSUnhealthy:          {Warning, "see `tarn keys status`, and do not reboot this host"},
+	ParentOpen:            {Warning, ""},
 	RelockPostponed:       {Warning, "repair the KMS that `tarn keys status` names, and Tarn locks them"},
 	KeysNotSaved:          {Warning, ""},
 

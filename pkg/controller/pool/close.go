@@ -7,7 +7,7 @@ import (
 	"github.com/tarn-csi/tarn/pkg/linux/zfs"
 )
 
-// closeParent applies Options.CloseParent. A failure is logged, and does not keep the pool from serving.
+// closeParent applies Options.CloseParent. A failure does not keep the pool from serving.
 func (p *Pool) closeParent(ctx context.Context) {
 	if p.cfg.CloseParent == nil || !p.cfg.MountsVolumes {
 		return
@@ -20,7 +20,17 @@ func (p *Pool) closeParent(ctx context.Context) {
 	default:
 		err = p.cfg.CloseParent(ctx, dir)
 	}
+	p.mu.Lock()
+	p.closeErr = err
+	p.mu.Unlock()
 	if p.set.logOnce.IsNewError("close "+p.Name, err) {
 		p.cfg.Log.WithError(err).WithField("pool", p.Name).Warn("cannot keep the host's users out of the volumes")
 	}
+}
+
+// CloseErr returns why the last attempt to close the parent has failed, or nil.
+func (p *Pool) CloseErr() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.closeErr
 }

@@ -26,6 +26,9 @@ func TestAParentThatCannotBeClosedStillServes(t *testing.T) {
 	if dir, _, _ := e.Config.Host.MountedAt(t.Context(), rig.Parent); len(closed) < 2 || !slices.Equal(slices.Compact(closed), []string{dir}) {
 		t.Errorf("closed %q, want each reconcile to try %s", closed, dir)
 	}
+	if e.Reconciler().Last().Pools[0].CloseErr == nil {
+		t.Error("the failure is not reported")
+	}
 }
 
 func TestTheRootOfAZFSPoolStaysOpen(t *testing.T) {

@@ -65,6 +65,8 @@ type Pool struct {
 	mu sync.Mutex
 	// err is the reason why the pool is unusable, or nil if it is open.
 	err error
+	// closeErr is the result of CloseErr.
+	closeErr error
 	// parent holds the properties that the volumes inherit, as last read.
 	parent zfs.Inherited
 	// usedBytes and availableBytes describe the parent dataset.

@@ -133,7 +133,7 @@ func (rc *Reconciler) poolResult(ctx context.Context, r *pass, p *pool.Pool, was
 	// isLocked covers only wrapped keys. If a key that an administrator must load is missing, the
 	// volume reports an export error instead.
 	v.KeyMissing = r.isLocked
-	now.PostponedRelocks = r.postponed[p.Name]
+	now.PostponedRelocks, now.CloseErr = r.postponed[p.Name], p.CloseErr()
 	snapshots := p.Index.SnapshotsByDataset()
 	records := r.records[p.Name]
 	now.Volumes, now.Snapshots = make([]report.Volume, 0, len(records)), map[string]int{}

@@ -82,4 +82,6 @@ type Pool struct {
 	// PostponedRelocks has the IDs of the unused or deleted volumes with the parameter relock whose keys stay
 	// loaded, because their KMS is unavailable.
 	PostponedRelocks []string
+	// CloseErr is the reason why Tarn cannot keep the host's users out of the parent, or nil.
+	CloseErr error
 }

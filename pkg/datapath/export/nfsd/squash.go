@@ -44,7 +44,7 @@ func (t etab) checkAnonymousGroup(dir string) error {
 		for host, o := range hosts {
 			squashesRoot := o.allSquash || !o.noRootSquash
 			if squashesRoot && o.anonGID != defaultAnon && (exported == dir || EtabEntry{exported, host, o}.ExposesChild(dir)) {
-				return fmt.Errorf("the export of %s has anongid=%s, so the nodes could not pass a closed %s: remove that option, or set closeParents to false", exported, o.anonGID, dir)
+				return fmt.Errorf("the export of %s has anongid=%s, so the nodes could not pass a closed %s: remove that option, or set closeParents to false and run `chmod 755 %[3]s`", exported, o.anonGID, dir)
 			}
 		}
 	}
