@@ -45,7 +45,7 @@ func follow[T, List runtime.Object](m *Mover, objects watchable[List], shrink fu
 }
 
 func identity(o metav1.ObjectMeta) metav1.ObjectMeta {
-	return metav1.ObjectMeta{Name: o.Name, UID: o.UID, ResourceVersion: o.ResourceVersion, DeletionTimestamp: o.DeletionTimestamp}
+	return metav1.ObjectMeta{Name: o.Name, UID: o.UID, ResourceVersion: o.ResourceVersion, CreationTimestamp: o.CreationTimestamp, DeletionTimestamp: o.DeletionTimestamp}
 }
 
 func shrinkNode(n *corev1.Node) *corev1.Node {

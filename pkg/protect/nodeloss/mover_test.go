@@ -25,6 +25,7 @@ func TestAPodOutlastsItsVolumesAccess(t *testing.T) {
 	simulate(t, func(s *site) {
 		m := s.lose()
 		s.after(time.Hour)
+		s.wantWaiting(m, "does not end: read the log of the container csi-attacher")
 		s.revoke()
 		s.after(time.Second, "fail", "release")
 		s.after(waitingInterval)
@@ -83,7 +84,7 @@ func TestAPodThatStaysKeepsASharedVolume(t *testing.T) {
 
 func TestAForcedPodFailsAndItsFinalizerIsReported(t *testing.T) {
 	simulate(t, func(s *site) {
-		p := newPod("web", "Job")
+		p := newPod("web", "StatefulSet")
 		p.DeletionTimestamp, p.DeletionGracePeriodSeconds, p.Finalizers = new(metav1.Now()), new(int64), []string{"example.com/x"}
 		s.must(s.api.Tracker().Update(podsResource, p, "shop"))
 		m := s.start(delay)
@@ -93,6 +94,22 @@ func TestAForcedPodFailsAndItsFinalizerIsReported(t *testing.T) {
 		s.revoke()
 		s.after(time.Hour, "fail", "release")
 		s.wantWaiting(m, "has the finalizers example.com/x")
+	})
+}
+
+func TestAPodStaysWhileItOwnsItsClaim(t *testing.T) {
+	simulate(t, func(s *site) {
+		setOwners := func(owners ...metav1.OwnerReference) {
+			pvc := &corev1.PersistentVolumeClaim{Namespace: "shop", Name: "data", OwnerReferences: owners, Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "pv"}}
+			s.must(s.api.Tracker().Update(corev1.SchemeGroupVersion.WithResource("persistentvolumeclaims"), pvc, "shop"))
+		}
+		m := s.lose()
+		setOwners(metav1.OwnerReference{UID: "web"})
+		s.revoke()
+		s.after(time.Hour)
+		s.wantWaiting(m, "owns the claim shop/data")
+		setOwners()
+		s.after(time.Minute, "fail", "release")
 	})
 }
 

@@ -56,10 +56,14 @@ func (p pod) hasEnded() bool {
 	return (p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed) && (!p.isTerminating() || p.isForced())
 }
 
-// isReplacedAtOnce reports whether the pod's owner creates another while this one is still terminating.
-func (p pod) isReplacedAtOnce() bool {
+func (p pod) hasOwner(kinds ...string) bool {
 	owner := metav1.GetControllerOf(p)
-	return owner != nil && owner.Kind == "ReplicaSet"
+	return owner != nil && slices.Contains(kinds, owner.Kind)
+}
+
+// isReplacedAtOnce reports whether another pod can take over while this one is terminating, and still has its volumes.
+func (p pod) isReplacedAtOnce() bool {
+	return p.hasOwner("ReplicaSet") && !slices.ContainsFunc(p.claims, func(c claim) bool { return !c.isShared })
 }
 
 // wasCreatedAfter reports whether the pod is newer than its node's taint.
@@ -94,8 +98,7 @@ func (p pod) isAcceptedBy(n *corev1.Node) bool {
 
 // belongsToNode reports whether the pod can run on no other node.
 func (p pod) belongsToNode() bool {
-	owner := metav1.GetControllerOf(p)
-	return p.Annotations[corev1.MirrorPodAnnotationKey] != "" || owner != nil && (owner.Kind == "DaemonSet" || owner.Kind == "Node")
+	return p.Annotations[corev1.MirrorPodAnnotationKey] != "" || p.hasOwner("DaemonSet", "Node")
 }
 
 // whyStays returns the reason why the pod must not be moved now, or "".
@@ -116,7 +119,7 @@ func (p pod) whyStays(driver string, lost *corev1.Taint, now time.Time) string {
 }
 
 func (p pod) isKubeVirt() bool {
-	return metav1.GetControllerOf(p).Kind == "VirtualMachineInstance" || slices.Contains([]string{"virt-launcher", "hotplug-disk"}, p.Labels["kubevirt.io"])
+	return p.hasOwner("VirtualMachineInstance") || slices.Contains([]string{"virt-launcher", "hotplug-disk"}, p.Labels["kubevirt.io"])
 }
 
 func (p pod) whyVolumesStay(driver string) string {
@@ -134,7 +137,7 @@ func (p pod) whyVolumesStay(driver string) string {
 		return "has the claim " + p.claims[i].name + ", which Tarn cannot take from the node"
 	}
 	if i := slices.IndexFunc(p.claims, func(c claim) bool { return c.endsWithPod }); i >= 0 {
-		return "owns the claim " + p.claims[i].name + ", which Kubernetes would delete with it"
+		return "owns the claim " + p.claims[i].name + ", which Kubernetes would delete with it unless you first remove that ownerReference"
 	}
 	if len(p.claims) == 0 {
 		return "has no claim"

@@ -20,12 +20,12 @@ import (
 const askTimeout = 10 * time.Second
 
 // bindings remembers the claims of a lost node's pods and attachments by their UIDs. Kubernetes cannot bind a claim
-// to another volume while a pod uses it.
+// to another volume while a pod uses it. The owner of a claim can change, so Mover.release reads that again.
 type bindings map[types.UID][]claim
 
 // read returns the scene of a lost node.
 func (m *Mover) read(ctx context.Context, node *corev1.Node, known bindings) (scene, error) {
-	s := scene{driver: m.cfg.Driver, node: node.Name, taint: lostTaint(node), now: time.Now(), readyNodes: m.readyNodes()}
+	s := scene{known: known, driver: m.cfg.Driver, node: node.Name, taint: lostTaint(node), now: time.Now(), readyNodes: m.readyNodes()}
 	if m.cfg.Delay == 0 {
 		s.halt = hindrance{"automatic moves are off", s.taintRemedy()}
 	} else if s.taint == nil {
@@ -54,12 +54,12 @@ func (m *Mover) read(ctx context.Context, node *corev1.Node, known bindings) (sc
 	for _, p := range pods {
 		list := &s.pods
 		if p := (pod{Pod: p}); p.hasEnded() {
-			if !p.isForced() || p.isReplacedAtOnce() {
+			if !p.isForced() || p.hasOwner("ReplicaSet", "Job") { // these owners do not wait for the object's removal
 				continue
 			}
 			list = &s.unfinalized
 		}
-		if claims, isKnown := known[p.UID]; !isKnown || slices.ContainsFunc(claims, func(c claim) bool { return c.pv == "" }) {
+		if claims, isKnown := known[p.UID]; !isKnown || slices.ContainsFunc(claims, func(c claim) bool { return c.pv == "" || c.endsWithPod }) {
 			if claims, err = m.readClaims(ctx, p); err != nil {
 				return s, err
 			}

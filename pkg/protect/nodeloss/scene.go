@@ -15,6 +15,14 @@ import (
 	"github.com/tarn-csi/tarn/pkg/status"
 )
 
+const (
+	// attachTime lets Kubernetes see the result of an attachment that it has just created again. If the attachment
+	// vanishes earlier, Kubernetes waits two minutes for it (waitForVolumeAttachment in pkg/volume/csi).
+	attachTime = 5 * time.Second
+	// detachTime is the time after which a detachment without any result is reported.
+	detachTime = time.Minute
+)
+
 // scene is everything that a pass has read about one lost node. Its methods have no side effects.
 type scene struct {
 	driver, node string
@@ -30,6 +38,8 @@ type scene struct {
 	failure error
 	// answers has an entry for each volume of the pods and the attachments, by its ID.
 	answers map[string]answer
+	// known is the source of the claims above.
+	known bindings
 	// held is the result of findHeld.
 	held map[string]hindrance
 }
@@ -77,13 +87,17 @@ func (s scene) hindersVolume(c claim) hindrance {
 // hindersPod returns what keeps Tarn from deleting a pod, apart from other pods.
 func (s scene) hindersPod(p pod) (h hindrance) {
 	if why := p.whyStays(s.driver, s.taint, s.now); why != "" {
-		if h = (hindrance{"pod " + p.name() + " " + why, s.taintRemedy()}); p.toleration(outOfService) != nil {
+		h = hindrance{"pod " + p.name() + " " + why, s.taintRemedy()}
+		if p.toleration(outOfService) != nil {
+			if !p.belongsToNode() { // its replacement could be scheduled to the lost node
+				h.remedy = "remove the toleration for all taints from its owner; " + h.remedy
+			}
 			h.remedy += ", and delete the pod"
 		}
 		return h
 	}
 	if p.wasCreatedAfter(s.taint) && !p.isTerminating() { // each replacement would be scheduled to the lost node again
-		return hindrance{"pod " + p.name() + " was put on that node after its loss", "remove the nodeName or the toleration that allows this from its owner"}
+		return hindrance{"pod " + p.name() + " was put on that node after its loss", "remove any nodeName from its owner; " + s.taintRemedy()}
 	}
 	for _, c := range p.claims {
 		h = cmp.Or(h, s.hindersVolume(c))
@@ -101,7 +115,7 @@ func (s scene) findHeld() map[string]hindrance {
 	for known := -1; known < len(s.held); {
 		known = len(s.held)
 		for _, p := range s.pods {
-			h := s.hindersEviction(p)
+			h := s.hindersRemoval(p)
 			if h == (hindrance{}) {
 				continue
 			}
@@ -118,14 +132,12 @@ func (s scene) findHeld() map[string]hindrance {
 	return s.held
 }
 
-// hindersEviction returns why no replacement of a pod could run if Tarn deleted it. A ReplicaSet does not wait for the old
-// pod, so its new one can use a shared volume that the node keeps too.
-func (s scene) hindersEviction(p pod) hindrance {
+// hindersRemoval returns what keeps Tarn from removing a pod's object, including the other pods. While that object
+// exists, Kubernetes attaches each of its volumes to the node again.
+func (s scene) hindersRemoval(p pod) hindrance {
 	h := s.hindersPod(p)
 	for _, c := range p.ourClaims() {
-		if !p.isReplacedAtOnce() || !c.isShared {
-			h = cmp.Or(h, s.held[c.volumeID])
-		}
+		h = cmp.Or(h, s.held[c.volumeID])
 	}
 	return h
 }
@@ -137,7 +149,9 @@ func (s scene) hindersAttachment(a attachment) hindrance {
 
 // toEvict returns the pods whose deletion can begin.
 func (s scene) toEvict() []pod {
-	return slices.DeleteFunc(slices.Clone(s.pods), func(p pod) bool { return p.isTerminating() || s.hindersEviction(p) != hindrance{} })
+	return slices.DeleteFunc(slices.Clone(s.pods), func(p pod) bool {
+		return p.isTerminating() || s.hindersPod(p) != hindrance{} || !p.isReplacedAtOnce() && s.hindersRemoval(p) != hindrance{}
+	})
 }
 
 // toDetach returns the attachments that only terminating pods use, or none. A pod that was not terminating would keep
@@ -145,7 +159,8 @@ func (s scene) toEvict() []pod {
 func (s scene) toDetach() []attachment {
 	return slices.DeleteFunc(slices.Clone(s.attachments), func(a attachment) bool {
 		isNeeded := slices.ContainsFunc(s.usersOf(a), func(p pod) bool { return !p.isTerminating() })
-		return a.DeletionTimestamp != nil || isNeeded || s.hindersAttachment(a) != hindrance{}
+		isNew := s.now.Sub(a.CreationTimestamp.Time).Abs() < attachTime
+		return a.DeletionTimestamp != nil || isNeeded || isNew || s.hindersAttachment(a) != hindrance{}
 	})
 }
 
@@ -179,10 +194,10 @@ func (s scene) attachmentOf(c claim) (attachment, bool) {
 
 // hindersMove returns what keeps any step of a pod's move from ending.
 func (s scene) hindersMove(p pod) hindrance {
-	h := s.hindersEviction(p)
+	h := s.hindersRemoval(p)
 	for _, c := range p.ourClaims() {
 		if a, isAttached := s.attachmentOf(c); isAttached {
-			h = cmp.Or(h, s.hindersAttachment(a), detachFailure(a))
+			h = cmp.Or(h, s.hindersAttachment(a), s.detachFailure(a))
 		} else if p.isTerminating() && s.isGranted(c) {
 			h = cmp.Or(h, hindrance{c.name + " is still published, although its VolumeAttachment is gone", "run `tarn unpublish " + c.volumeID + " " + s.node + "` on its host"})
 		}
@@ -190,9 +205,12 @@ func (s scene) hindersMove(p pod) hindrance {
 	return h
 }
 
-func detachFailure(a attachment) hindrance {
+func (s scene) detachFailure(a attachment) hindrance {
 	if failure := a.Status.DetachError; failure != nil {
 		return hindrance{"the detachment of " + a.name + " fails (" + failure.Message + ")", "remove that cause, and Tarn continues by itself"}
+	}
+	if a.DeletionTimestamp != nil && s.now.Sub(a.DeletionTimestamp.Time) > detachTime {
+		return hindrance{"the detachment of " + a.name + " does not end", "read the log of the container csi-attacher"}
 	}
 	return hindrance{}
 }
@@ -202,8 +220,7 @@ func (s scene) waiting() (list []status.WaitingClaim) {
 	found := map[string]hindrance{}
 	for _, p := range s.pods {
 		for _, c := range p.ourClaims() {
-			hasLeft := p.isReplacedAtOnce() && p.isTerminating() && !s.isGranted(c) && slices.ContainsFunc(p.claims, s.isGranted)
-			if !hasLeft && (!p.belongsToNode() || !c.isShared) {
+			if !p.belongsToNode() || !c.isShared {
 				found[c.name] = cmp.Or(found[c.name], s.hindersMove(p))
 			}
 		}
@@ -217,7 +234,7 @@ func (s scene) waiting() (list []status.WaitingClaim) {
 		if s.halt != (hindrance{}) {
 			found[a.name] = s.halt
 		} else if len(s.usersOf(a)) == 0 {
-			found[a.name] = cmp.Or(s.hindersAttachment(a), detachFailure(a))
+			found[a.name] = cmp.Or(s.hindersAttachment(a), s.detachFailure(a))
 		}
 	}
 	// Only the leader knows whether a step has failed.

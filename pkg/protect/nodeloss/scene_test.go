@@ -1,9 +1,9 @@
 package nodeloss
 
 import (
-	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
@@ -15,7 +15,7 @@ import (
 // sceneOf returns a scene whose pods are described as "NAME OWNER CLAIM...". A name that ends in "-" is that of a
 // terminating pod. Claims that begin with "rwx" are shared, and "x/2" is a second claim for the volume of "x".
 func sceneOf(spare *corev1.Node, pods ...string) scene {
-	s := scene{node: worker, taint: lostTaint(node(worker, false)), readyNodes: []*corev1.Node{spare}, answers: map[string]answer{}}
+	s := scene{node: worker, now: time.Now(), taint: lostTaint(node(worker, false)), readyNodes: []*corev1.Node{spare}, answers: map[string]answer{}}
 	for _, text := range pods {
 		words := strings.Fields(text)
 		p := pod{Pod: newPod(words[0], words[1])}
@@ -55,12 +55,14 @@ func TestPodsThatShareAVolume(t *testing.T) {
 		"a- StatefulSet x, b- StatefulSet x/2":                     "x",
 		"a- StatefulSet x, stays DaemonSet x/2":                    "",
 		"a ReplicaSet x, stays DaemonSet x":                        "",
-		"a ReplicaSet x rwx, stays DaemonSet rwx":                  "a",
-		"a- ReplicaSet x rwx, stays DaemonSet rwx":                 "x",
+		"a ReplicaSet rwx rwx2, stays DaemonSet rwx":               "a",
+		"a- ReplicaSet rwx rwx2, stays DaemonSet rwx":              "",
+		"a ReplicaSet x rwx, stays DaemonSet rwx":                  "",
+		"a- ReplicaSet x rwx, stays DaemonSet rwx":                 "",
 		"a StatefulSet x rwx, stays DaemonSet rwx":                 "",
 		"a- StatefulSet x rwx, stays DaemonSet rwx":                "",
 		"a StatefulSet x, b StatefulSet x y, stays DaemonSet y":    "",
-		"a StatefulSet x, b ReplicaSet x rwx, stays DaemonSet rwx": "a b",
+		"a StatefulSet x, b ReplicaSet x rwx, stays DaemonSet rwx": "",
 	} {
 		if got := sceneOf(node("spare", true), strings.Split(pods, ", ")...).steps(); got != want {
 			t.Errorf("%s: the next steps are for %q, want %q", pods, got, want)
@@ -91,16 +93,11 @@ func TestAPodIsNotEvictedIfEachReadyNodeRepelsIt(t *testing.T) {
 	}
 }
 
-func TestARevokedClaimWaitsOnlyIfItsPodHasNoReplacement(t *testing.T) {
-	for owner, want := range map[string][]string{"ReplicaSet": {"rwx"}, "StatefulSet": {"rwx", "x"}} {
-		s := sceneOf(node("spare", true), "a- "+owner+" x rwx", "stays DaemonSet rwx")
-		s.attachments = s.attachments[1:]
-		var got []string
-		for _, w := range s.waiting() {
-			got = append(got, w.Claim)
-		}
-		if !slices.Equal(got, want) {
-			t.Errorf("for a %s, the claims %q wait, want %q", owner, got, want)
+func TestANewAttachmentIsDeletedOnlyAfterKubernetesHasSeenIt(t *testing.T) {
+	for age, want := range map[time.Duration]string{time.Second: "", time.Minute: "x", -time.Hour: "x"} { // the clocks can differ
+		s := sceneOf(node("spare", true), "a- StatefulSet x")
+		if s.attachments[0].CreationTimestamp = metav1.NewTime(s.now.Add(-age)); s.steps() != want {
+			t.Errorf("at the age of %v, the next steps are for %q, want %q", age, s.steps(), want)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -114,7 +115,14 @@ func (m *Mover) release(ctx context.Context, s scene, p pod) error {
 			return err
 		}
 	}
-	var err error
+	claims, err := m.readClaims(ctx, p.Pod)
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(claims, p.claims) { // the pod may own a claim by now, so the next pass decides again
+		s.known[p.UID] = claims
+		return nil
+	}
 	if p.Status.Phase != corev1.PodSucceeded { // a Job can wait for this phase, which Kubernetes' own garbage collector sets too
 		_, err = m.patchStatus(ctx, p, corev1.PodStatus{Phase: corev1.PodFailed})
 	}
