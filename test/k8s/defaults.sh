@@ -46,6 +46,8 @@ a-deleted-claim-comes-back() {
   kubectl tarn trash restore default/plain --storage-class plain | apply
   claim plain plain | apply
   runs 'grep -x kept /data/v/file'
+  # A printed PersistentVolume has the policy Retain, so it would outlast the scenario.
+  kubectl patch "$(kubectl get pv -o name)" -p 'spec: {persistentVolumeReclaimPolicy: Delete}' >&2
 }
 
 the-parent-is-closed-on() {
