@@ -31,11 +31,12 @@ func (s Rebinding) CreateVolume(ctx context.Context, req *csi.CreateVolumeReques
 	if err != nil {
 		return nil, err
 	}
+	request.Parameters = s.Binder.Parameters(ctx, request)
 	err = s.Binder.Create(ctx, request, func(order reassign.Order, mutable map[string]string) error {
 		ctx, err := withOrder(ctx, order)
 		if err == nil {
 			req := proto.CloneOf(req)
-			req.MutableParameters = mutable
+			req.Parameters, req.MutableParameters = request.Parameters, mutable
 			response, err = s.Controller.CreateVolume(ctx, req)
 		}
 		return err
