@@ -160,6 +160,13 @@ groups:
         annotations:
           summary: Unused volumes with relock are still unlocked on {{ or $labels.storage_host $labels.instance }}
           description: Their KMS is unavailable, so do not reboot the host. Run `tarn keys status` for the cause. Tarn locks the volumes when the KMS returns.
+      - alert: TarnTrashKeyUnusable
+        expr: tarn_problems{reason="TrashKeyUnusable"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Volumes in the trash on {{ or $labels.storage_host $labels.instance }} could not be unlocked after a reboot
+          description: Do not reboot the host if you still need them. Run `tarn keys status`, then restore the KMS key or rescue each volume with `tarn keys rekey`.
       - alert: TarnParentOpen
         expr: tarn_problems{reason="ParentOpen"} > 0
         for: 15m

@@ -71,6 +71,8 @@ func examinePool(p report.Pool) Results {
 			"%s has only %s of %s free", name, volume.Size(p.AvailableBytes).Rounded(), volume.Size(space.TotalBytes).Rounded())).unknownIf(isInaccessible(p)),
 		rule("parent of "+name, when(p.CloseErr != nil, ParentOpen, "parent of "+name+" open", "cannot keep the host's users out of the volumes: %v", p.CloseErr)).
 			unknownIf(isInaccessible(p) || p.Unlisted != nil),
+		rule("trash keys of "+name, when(len(p.TrashWithoutKey) > 0, TrashKeyUnusable, count(len(p.TrashWithoutKey), "deleted volume")+" of "+name+" at risk",
+			"these volumes in the trash could not be unlocked after a reboot: %s", report.JoinNames(p.TrashWithoutKey))).unknownIf(isInaccessible(p) || p.Unlisted != nil),
 		rule("keys of "+name, when(len(p.PostponedRelocks) > 0, RelockPostponed, count(len(p.PostponedRelocks), "volume")+" of "+name+" not relocked",
 			"the KMS is unavailable, so the loaded keys of these unused volumes may be their last copies, and stay loaded: %s", report.JoinNames(p.PostponedRelocks))).
 			unknownIf(isInaccessible(p) || p.Unlisted != nil),

@@ -27,6 +27,7 @@ const (
 	KeyServiceUnavailable Reason = "KeyServiceUnavailable"
 	KMSUnhealthy          Reason = "KMSUnhealthy"
 	RelockPostponed       Reason = "RelockPostponed"
+	TrashKeyUnusable      Reason = "TrashKeyUnusable"
 	KeysNotSaved          Reason = "KeysNotSaved"
 )
 
@@ -139,6 +140,7 @@ var reasons = map[Reason]struct {
 	KMSUnhealthy:          {Warning, "see `tarn keys status`, and do not reboot this host"},
 	ParentOpen:            {Warning, ""},
 	RelockPostponed:       {Warning, "repair the KMS that `tarn keys status` names, and Tarn locks them"},
+	TrashKeyUnusable:      {Warning, "run `tarn keys status`, and restore the KMS key or rescue each volume with `tarn keys rekey`"},
 	KeysNotSaved:          {Warning, ""},
 
 	PoolUnlisted:    {Warning, "look for slow disks in `zpool status`"},

@@ -226,6 +226,7 @@ var table = []row{
 	{"KeysNotSaved", warning, "keys changed since the last export", ofHost, func(s *state) { s.unsaved.Export = errCause }},
 	{"KMSUnhealthy", warning, "KMS vault unhealthy", ofHost, func(s *state) { s.kms.Err = errCause }},
 	{"ParentOpen", warning, "parent of pool tank open", ofHost, func(s *state) { s.pool.CloseErr = errors.New("it is not mounted") }},
+	{"TrashKeyUnusable", warning, "1 deleted volume of pool tank at risk", ofHost, func(s *state) { s.pool.TrashWithoutKey = []string{"tank/data"} }},
 	{"RelockPostponed", warning, "1 volume of pool tank not relocked", ofHost, func(s *state) { s.pool.PostponedRelocks = []string{"tank/data"} }},
 
 	{"PoolDegraded", warning, "pool tank degraded", ofHost, ofPool("PoolDegraded", volume.Degraded)},

@@ -140,6 +140,24 @@ func TestARefusedKeyIsReportedUntilItIsRescued(t *testing.T) {
 	h.WantKeyAction(keyring.Rekey, "tank/other", "failed") // its key is gone now
 }
 
+func TestARefusedKeyInTheTrashIsReported(t *testing.T) {
+	e := rig.New(t)
+	p := e.AddKMS("a")
+	r := rig.Encrypted("v", "nfs")
+	r.Parameters["keepDeleted"] = "1d"
+	v := e.MustCreate(r)
+	rig.Must(t, e.Delete(t.Context(), v.ID))
+	for _, want := range []string{"", "tank/v"} {
+		_, err := e.Config.KMS[0].Refresh(t.Context())
+		rig.Must(t, err)
+		rig.Must(t, e.Reconcile(t.Context()))
+		if got := strings.Join(e.Reconciler().Last().Pools[0].TrashWithoutKey, " "); got != want {
+			t.Errorf("the trash has %q without a key, want %q", got, want)
+		}
+		p.Replace()
+	}
+}
+
 func TestTheDaemonNoticesAReplacedKeyAtOnce(t *testing.T) {
 	h := rig.NewKeyedHost(t)
 	h.Config.ReconcileInterval = time.Hour

@@ -150,10 +150,12 @@ func (rc *Reconciler) poolResult(ctx context.Context, r *pass, p *pool.Pool, was
 	}
 	slices.SortFunc(now.Volumes, func(a, b report.Volume) int { return strings.Compare(a.ID, b.ID) })
 	tombstones := p.Index.ListTombstones()
-	now.Deleted = 0
+	now.Deleted, now.TrashWithoutKey = 0, nil
 	for _, g := range tombstones {
 		if g.Trash == nil {
 			now.Deleted++
+		} else if rc.keys.Risk(g) != nil {
+			now.TrashWithoutKey = append(now.TrashWithoutKey, g.ID.String())
 		}
 		now.Snapshots[g.Params.Protocol] += snapshots[g.Dataset.Name]
 	}

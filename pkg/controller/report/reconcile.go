@@ -82,6 +82,8 @@ type Pool struct {
 	// PostponedRelocks has the IDs of the unused or deleted volumes with the parameter relock whose keys stay
 	// loaded, because their KMS is unavailable.
 	PostponedRelocks []string
+	// TrashWithoutKey has the IDs of the volumes in the trash whose keys could not be unwrapped.
+	TrashWithoutKey []string
 	// CloseErr is the reason why Tarn cannot keep the host's users out of the parent, or nil.
 	CloseErr error
 }
