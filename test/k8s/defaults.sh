@@ -24,7 +24,7 @@ rolls-out() {
 
 install-with-kustomize() {
   cp -r "$checkout/deploy/kubernetes" .
-  sed -i 's/newTag: .*/newTag: 1.0.0/' kubernetes/install/kustomization.yaml
+  sed -i 's/newTag: [^}]*/newTag: 1.0.0/' kubernetes/install/kustomization.yaml
   kubectl label node storage-1 node-restriction.kubernetes.io/tarn-storage-host=true >&2
   kubectl apply -k kubernetes/namespace >&2
   kubectl apply -k kubernetes/install >&2
