@@ -79,6 +79,7 @@ func (c *cluster) installations() []scenario {
 		}},
 		{"Kustomize", append([]act{c.defaultsStep("install with kustomize")}, isSafe(nodeName)...)},
 		{"Pools", slices.Concat([]act{c.defaultsStep("install with pools")}, isSafe(nodeName), []act{
+			c.defaultsStep("the claim of a pod skips the trash"),
 			c.defaultsStep("fake an eBPF data plane"),
 			c.defaultsStep("NFS is refused until the policy is stated"),
 		})},

@@ -50,6 +50,17 @@ a-deleted-claim-comes-back() {
   kubectl patch "$(kubectl get pv -o name)" -p 'spec: {persistentVolumeReclaimPolicy: Delete}' >&2
 }
 
+the-claim-of-a-pod-skips-the-trash() {
+  pod scratch 'echo scratch >/data/v/file' v=none |
+    sed 's/persistentVolumeClaim: {claimName: none}/ephemeral: {volumeClaimTemplate: {spec: {storageClassName: plain, accessModes: [ReadWriteOnce], resources: {requests: {storage: 128Mi}}}}}/' | apply
+  await jsonpath='{.status.phase}=Succeeded' pod/scratch
+  volume=$(kubectl get pvc scratch-v -o jsonpath='{.spec.volumeName}')
+  kubectl delete pod scratch >&2
+  await delete "pv/$volume"
+  kubectl tarn trash list >trash.txt
+  not grep "$volume" trash.txt
+}
+
 the-parent-is-closed-on() {
   ssh "$1" setpriv --reuid nobody --regid nogroup --clear-groups ls /tank >&2
   not ssh "$1" setpriv --reuid nobody --regid nogroup --clear-groups stat /tank/csi/. 2>refusal.txt

@@ -13,9 +13,10 @@ var InstallReleasedTarn = strings.Replace(InstallTarn, "build/failover/", "build
 // HostsOfTank lists the addresses of both hosts, for the settings with which 0.6.0 needs no list of hosts.
 const HostsOfTank = "[" + StorageAddress + ", " + SecondAddress + "]"
 
-// RefusesUpgrade expects that the package refuses a machine, and that its daemon keeps running.
+// RefusesUpgrade expects that the package refuses a machine, which then still runs the released version. dpkg restarts
+// that daemon, because it calls the released package's postinst.
 func (c *Cluster) RefusesUpgrade(g *Guest) {
-	const state = "systemctl show --value -p MainPID tarn; cksum /usr/bin/tarn; dpkg-query -W -f '${Status}' tarn"
+	const state = "systemctl is-active tarn; cksum /usr/bin/tarn; dpkg-query -W -f '${Status}' tarn"
 	before := g.Sh(state)
 	if _, err := g.Try(InstallPackage); err == nil || !strings.Contains(err.Error(), "Switch to the list of hosts") {
 		c.T.Fatalf("the upgrade of %s gives %v, want a refusal with the step", g.Name, err)

@@ -143,9 +143,7 @@ func TestARefusedKeyIsReportedUntilItIsRescued(t *testing.T) {
 func TestARefusedKeyInTheTrashIsReported(t *testing.T) {
 	e := rig.New(t)
 	p := e.AddKMS("a")
-	r := rig.Encrypted("v", "nfs")
-	r.Parameters["keepDeleted"] = "1d"
-	v := e.MustCreate(r)
+	v := e.MustCreate(rig.KeptFor7d(rig.Encrypted("v", "nfs")))
 	rig.Must(t, e.Delete(t.Context(), v.ID))
 	for _, want := range []string{"", "tank/v"} {
 		_, err := e.Config.KMS[0].Refresh(t.Context())

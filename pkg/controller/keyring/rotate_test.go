@@ -40,6 +40,24 @@ func TestKeysRewrapFollowsARotation(t *testing.T) {
 	}
 }
 
+// This follows "What deletion destroys" in docs/security.md.
+func TestARotationOmitsAVolumeOnlyAfterItHasLeftTheTrash(t *testing.T) {
+	e := rig.New(t)
+	p := e.AddKMS("a")
+	v := e.MustCreate(rig.KeptFor7d(rig.Encrypted("v", "nfs")))
+	rig.Must(t, e.Delete(t.Context(), v.ID))
+	p.Rotate()
+	e.WantKeyAction(keyring.Rewrap, "", "rewrapped")
+
+	rig.Must(t, e.Trash().Discard(t.Context(), e.Trashed("v")))
+	e.WantTrash()
+	if status, err := e.Keys().Status(t.Context()); err != nil || len(status.Volumes) > 0 {
+		t.Fatalf("the keys are %+v, and the error is %v", status.Volumes, err)
+	}
+	p.Rotate()
+	e.WantKeyAction(keyring.Rewrap, "", "")
+}
+
 func TestKeysRekeyUpdatesAllSharersAndRemovesOldParts(t *testing.T) {
 	h := rig.NewKeyedHost(t)
 	h.Plugin.Set(fakekms.Behavior{Annotations: map[string][]byte{"big.example.com": make([]byte, 4000)}})
