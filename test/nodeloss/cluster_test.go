@@ -28,7 +28,7 @@ import (
 )
 
 // cluster simulates the kubelets, and records when each step of a move happens. It fails the test if a pod of a dead
-// node disappears while the host still publishes one of its volumes there.
+// node disappears before the host has revoked one of its volumes there.
 type cluster struct {
 	api                      *kubernetes.Clientset
 	pods, attachments, nodes cache.Store
@@ -56,7 +56,9 @@ func watchCluster(t *testing.T, api *kubernetes.Clientset, isPublished func(clai
 				c.note("detached", *o.Spec.Source.PersistentVolumeName, o.Spec.NodeName)
 			case *corev1.Pod:
 				for _, claim := range claimsOf(o) {
-					if c.note("removed", claim, o.Spec.NodeName); c.isDead(o.Spec.NodeName) && isPublished(claim, o.Spec.NodeName) {
+					// Kubernetes can publish a revoked volume again until the last moment. The old mount cannot use that publication.
+					node := o.Spec.NodeName
+					if c.note("removed", claim, node); c.isDead(node) && isPublished(claim, node) && !c.hasSeen("detached", claim, node) {
 						t.Errorf("pod %s is gone, but its node still has the volume %s", o.Name, claim)
 					}
 				}

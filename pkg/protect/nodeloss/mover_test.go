@@ -47,7 +47,7 @@ func TestAnAttachmentThatTheCacheLacksReleasesNoPod(t *testing.T) {
 		s.api.PrependReactor("get", "volumeattachments", func(clienttesting.Action) (bool, runtime.Object, error) { return true, newAttachment(), nil })
 		s.lose()
 		s.revoke()
-		s.after(time.Hour)
+		s.after(time.Hour, "fail")
 	})
 }
 
@@ -134,7 +134,7 @@ func TestAReleaseContinuesAfterItsFirstRequest(t *testing.T) {
 		s.revoke()
 		s.after(time.Second, "fail")
 		s.change(func() { s.failing = "" })
-		s.after(time.Minute, "fail", "release")
+		s.after(time.Minute, "release")
 	})
 }
 

@@ -109,12 +109,6 @@ func (m *Mover) detach(ctx context.Context, s scene, a attachment) error {
 
 // release removes the object of a pod, after which its owner can replace it.
 func (m *Mover) release(ctx context.Context, s scene, p pod) error {
-	for _, c := range p.claims { // Kubernetes attaches a volume again while the old pod exists, and the cache may lack that
-		_, err := m.cfg.API.Storage.VolumeAttachments().Get(ctx, attachmentName(c.volumeID, s.driver, s.node), metav1.GetOptions{})
-		if kube.StatusCode(err) != http.StatusNotFound {
-			return err
-		}
-	}
 	claims, err := m.readClaims(ctx, p.Pod)
 	if err != nil {
 		return err
@@ -123,13 +117,20 @@ func (m *Mover) release(ctx context.Context, s scene, p pod) error {
 		s.known[p.UID] = claims
 		return nil
 	}
-	if p.Status.Phase != corev1.PodSucceeded { // a Job can wait for this phase, which Kubernetes' own garbage collector sets too
-		_, err = m.patchStatus(ctx, p, corev1.PodStatus{Phase: corev1.PodFailed})
+	// This phase keeps Kubernetes from attaching the volumes again, and a Job can wait for it.
+	if !p.isFinished() {
+		if _, err := m.patchStatus(ctx, p, corev1.PodStatus{Phase: corev1.PodFailed}); err != nil {
+			return fmt.Errorf("cannot mark pod %s as failed: %w", p.name(), err)
+		}
 	}
-	if err == nil {
-		err = m.cfg.API.Core.Pods(p.Namespace).Delete(ctx, p.Name, metav1.DeleteOptions{GracePeriodSeconds: new(int64), Preconditions: &metav1.Preconditions{UID: &p.UID}})
+	for _, c := range p.claims { // the cache may lack an attachment that Kubernetes has just created
+		_, err := m.cfg.API.Storage.VolumeAttachments().Get(ctx, attachmentName(c.volumeID, s.driver, s.node), metav1.GetOptions{})
+		if kube.StatusCode(err) != http.StatusNotFound {
+			return err
+		}
 	}
-	if err != nil {
+	now := metav1.DeleteOptions{GracePeriodSeconds: new(int64), Preconditions: &metav1.Preconditions{UID: &p.UID}}
+	if err := m.cfg.API.Core.Pods(p.Namespace).Delete(ctx, p.Name, now); err != nil {
 		return fmt.Errorf("cannot remove pod %s: %w", p.name(), err)
 	}
 	m.tell(ctx, p, ReasonReleased, "node "+s.node+" can no longer write to the volumes of this pod, so Tarn has removed the pod")
