@@ -10,6 +10,7 @@ import (
 
 	"github.com/tarn-csi/tarn/pkg/auth/kms"
 	"github.com/tarn-csi/tarn/pkg/base/fault"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 )
 
 // startInterval is the initial delay before Run retries a failed reconcile.
@@ -142,7 +143,7 @@ func (rc *Reconciler) Ready() error {
 	started, err := rc.started, rc.servers
 	rc.mu.Unlock()
 	if !started {
-		return fault.New(fault.Unavailable, "the driver is starting")
+		return fault.New(fault.Unavailable, report.Starting)
 	}
 	if err != nil {
 		return err

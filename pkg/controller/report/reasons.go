@@ -17,3 +17,6 @@ const (
 	WritesAtRisk         = "WritesAtRisk"
 	WrongDisk            = "WrongDisk"
 )
+
+// Starting is the reason why a controller is not ready before its first reconcile.
+const Starting = "the driver is starting"

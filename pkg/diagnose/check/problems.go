@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tarn-csi/tarn/pkg/base/admin"
+	"github.com/tarn-csi/tarn/pkg/controller/report"
 	"github.com/tarn-csi/tarn/pkg/status"
 )
 
@@ -24,14 +25,15 @@ func ofProblem(p status.Problem, isFailure bool) Finding {
 }
 
 // AddProblems adds the problems of the running daemon to the findings, or the error of reading them. It
-// keeps one line for each subject. A critical problem is a failure.
+// keeps one line for each subject. A critical problem is a failure, except for a start, which follows each upgrade.
 func AddProblems(list []Finding, problems []status.Problem, err error) []Finding {
 	if err != nil && !errors.Is(err, admin.ErrNotRunning) {
 		return append(list, warn("daemon", "restart Tarn if it was upgraded, or see its log", "cannot read its problems: %v", err))
 	}
 	probed := slices.Clone(list)
 	for _, p := range problems {
-		f := ofProblem(p, p.Severity == status.Critical)
+		isStarting := p.Reason == status.NotReady && p.Message == report.Starting
+		f := ofProblem(p, p.Severity == status.Critical && !isStarting)
 		i := slices.IndexFunc(list, func(line Finding) bool { return line.Name == f.Name })
 		switch {
 		case i < 0:

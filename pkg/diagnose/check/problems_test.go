@@ -43,3 +43,12 @@ func TestACriticalProblemFailsTheCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestADaemonThatIsStartingDoesNotFailTheCheck(t *testing.T) {
+	for message, result := range map[string]Status{"the driver is starting": Warn, "iscsid is not listening": Fail} {
+		problem := status.Problem{Subject: "daemon", Reason: status.NotReady, Severity: status.Critical, Message: message}
+		if got := Worst(AddProblems(nil, []status.Problem{problem}, nil)); got != result {
+			t.Errorf("%q gives %s, want %s", message, got, result)
+		}
+	}
+}
