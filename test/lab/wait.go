@@ -48,9 +48,9 @@ func (c *Cluster) Shows(g *Guest, page, metric string) {
 	c.Eventually(g, fmt.Sprintf("busybox wget -qO- http://127.0.0.1:9805/ | grep %s && busybox wget -qO- http://127.0.0.1:9805/metrics | grep -Fx %s", Quote(page), Quote(metric)))
 }
 
-// AllAreHealthy accepts only the warnings that the guests cause.
+// AllAreHealthy accepts only the warnings that the guests cause, and the reminder to save the keys for the first time.
 func (c *Cluster) AllAreHealthy() {
 	for _, g := range c.Guests() {
-		c.Eventually(g, `tarn check | tee /run/findings; ! grep -E ^WARN /run/findings | grep -vE '^WARN +(clock|lvm|nfs groups) |softdog|can crash this host' >&2`)
+		c.Eventually(g, `tarn check | tee /run/findings; ! grep -E ^WARN /run/findings | grep -vE '^WARN +(clock|lvm|nfs groups) |softdog|can crash this host|the keys were never saved' >&2`)
 	}
 }
