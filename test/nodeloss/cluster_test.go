@@ -58,7 +58,8 @@ func watchCluster(t *testing.T, api *kubernetes.Clientset, isPublished func(clai
 				for _, claim := range claimsOf(o) {
 					// Kubernetes can publish a revoked volume again until the last moment. The old mount cannot use that publication.
 					node := o.Spec.NodeName
-					if c.note("removed", claim, node); c.isDead(node) && isPublished(claim, node) && !c.hasSeen("detached", claim, node) {
+					wasRevoked := c.when("detached", claim, node).After(c.when("died", node))
+					if c.note("removed", claim, node); c.isDead(node) && isPublished(claim, node) && !wasRevoked {
 						t.Errorf("pod %s is gone, but its node still has the volume %s", o.Name, claim)
 					}
 				}

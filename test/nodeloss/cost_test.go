@@ -93,7 +93,7 @@ func TestScale(t *testing.T) {
 	t.Logf("requests of both routers in 30 s without a loss: %v", idle)
 	t.Logf("requests of both routers for the loss: %v", busy)
 	t.Logf("private memory of the leading router: %d KiB without pods, %d KiB with them, %d KiB after the loss", before, quiet, after)
-	if idle["GET pods"] > 0 || busy["DELETE pods"] != 2*lostPods || busy["GET persistentvolumeclaims"] > 4*lostPods || quiet-before > 20<<10 {
+	if idle["GET pods"] > 0 || busy["DELETE pods"] != 2*lostPods || busy["GET persistentvolumeclaims"] > 3*lostPods+10 || quiet-before > 20<<10 {
 		t.Error("the cost must not depend on the pods of other nodes, or on the number of passes")
 	}
 }

@@ -25,7 +25,8 @@ func ofProblem(p status.Problem, isFailure bool) Finding {
 }
 
 // AddProblems adds the problems of the running daemon to the findings, or the error of reading them. It
-// keeps one line for each subject. A critical problem is a failure, except for a start, which follows each upgrade.
+// keeps one line for each subject. A critical problem is a failure. A daemon that is still starting is only a warning,
+// because users run the check right after an upgrade.
 func AddProblems(list []Finding, problems []status.Problem, err error) []Finding {
 	if err != nil && !errors.Is(err, admin.ErrNotRunning) {
 		return append(list, warn("daemon", "restart Tarn if it was upgraded, or see its log", "cannot read its problems: %v", err))

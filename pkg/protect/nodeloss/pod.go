@@ -53,10 +53,10 @@ func (p pod) isForced() bool {
 // hasEnded reports whether the pod has finished, and needs no further step. A finished pod that is still terminating
 // does not count, because Mover.release sets the phase first and may have failed to delete it.
 func (p pod) hasEnded() bool {
-	return p.isFinished() && (!p.isTerminating() || p.isForced())
+	return p.hasTerminalPhase() && (!p.isTerminating() || p.isForced())
 }
 
-func (p pod) isFinished() bool {
+func (p pod) hasTerminalPhase() bool {
 	return p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed
 }
 

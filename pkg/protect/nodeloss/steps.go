@@ -117,8 +117,8 @@ func (m *Mover) release(ctx context.Context, s scene, p pod) error {
 		s.known[p.UID] = claims
 		return nil
 	}
-	// This phase keeps Kubernetes from attaching the volumes again, and a Job can wait for it.
-	if !p.isFinished() {
+	// Kubernetes attaches no volume for a failed pod, and a Job may replace its pod only once that has failed.
+	if !p.hasTerminalPhase() {
 		if _, err := m.patchStatus(ctx, p, corev1.PodStatus{Phase: corev1.PodFailed}); err != nil {
 			return fmt.Errorf("cannot mark pod %s as failed: %w", p.name(), err)
 		}
@@ -129,8 +129,8 @@ func (m *Mover) release(ctx context.Context, s scene, p pod) error {
 			return err
 		}
 	}
-	now := metav1.DeleteOptions{GracePeriodSeconds: new(int64), Preconditions: &metav1.Preconditions{UID: &p.UID}}
-	if err := m.cfg.API.Core.Pods(p.Namespace).Delete(ctx, p.Name, now); err != nil {
+	force := metav1.DeleteOptions{GracePeriodSeconds: new(int64), Preconditions: &metav1.Preconditions{UID: &p.UID}}
+	if err := m.cfg.API.Core.Pods(p.Namespace).Delete(ctx, p.Name, force); err != nil {
 		return fmt.Errorf("cannot remove pod %s: %w", p.name(), err)
 	}
 	m.tell(ctx, p, ReasonReleased, "node "+s.node+" can no longer write to the volumes of this pod, so Tarn has removed the pod")
